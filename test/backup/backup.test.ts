@@ -2,6 +2,7 @@ import { cpSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:f
 import { open } from 'node:fs/promises'
 import { join } from 'node:path'
 import t from 'tap'
+import { abandonRestore } from '../../src/backup/abandon.js'
 import { chainOf, listBackups, verifyChain } from '../../src/backup/catalog.js'
 import { createBackup } from '../../src/backup/create.js'
 import type { Created, CreateOptions } from '../../src/backup/create.js'
@@ -143,6 +144,14 @@ await t.test('an interrupted backup and an interrupted restore resume', async t 
   await wipeTarget()
   t.match(await restore(at('resumed')), { isResumed: true })
   t.equal(await checksumOf(target), expected, 'what was deleted meanwhile is written again')
+})
+
+await t.test('abandoning a restore deletes every kind of data', async t => {
+  await wipeTarget()
+  const controller = new AbortController()
+  await t.rejects(restore(at('resumed'), { signal: controller.signal, onCompareProgress: () => { controller.abort() } }), { name: 'AbortError' })
+  await onCluster(target, link => abandonRestore(link, at('resumed'), { ...work, isForced: false }))
+  t.match(await checksumOf(target), /^0 rows/)
 })
 
 await t.test('damage is reported with the name of the file', async t => {

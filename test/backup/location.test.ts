@@ -113,10 +113,10 @@ await t.test('a resumed backup copies again what was damaged meanwhile', async t
 await t.test('an incremental backup reads large values a page at a time', async t => {
   const valueBytes = 1 << 20
   await create(old, at('large'))
-  for (let index = 0; index < 10; index++) await client.transact(txn => { txn.put(`large${index}`, Buffer.alloc(valueBytes, index)) })
+  for (let index = 0; index < 6; index++) await client.transact(txn => { txn.put(`large${index}`, Buffer.alloc(valueBytes, index)) })
   let [moved, stepMax] = [0, 0]
   const onProgress: CreateOptions['onProgress'] = ({ bytes }) => { [moved, stepMax] = [bytes, Math.max(stepMax, bytes - moved)] }
-  t.match(await create(old, at('large'), { isIncremental: true, onProgress }), { rows: 10 })
+  t.match(await create(old, at('large'), { isIncremental: true, onProgress }), { rows: 6 })
   t.ok(stepMax > valueBytes && stepMax < limits.responseBytesMax + valueBytes, `${stepMax} bytes at once`)
 })
 

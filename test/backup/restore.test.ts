@@ -1,4 +1,5 @@
 /** A restore is right, or the command and the cluster say that it is not. */
+import assert from 'node:assert/strict'
 import { cpSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
@@ -24,6 +25,7 @@ import { keyspaceMax, sharedSpace, storedValue } from '../../src/rawkv/codec.js'
 import { startCluster } from '../../src/server/cluster.js'
 import type { Cluster } from '../../src/server/cluster.js'
 import { karst } from '../cli/kit.js'
+import { isLong } from '../long.js'
 import { checksumOf, onCluster } from './kit.js'
 
 const [source, target] = [await startCluster({ stores: 1 }), await startCluster({ stores: 1 })]
@@ -44,11 +46,14 @@ const isMarked = async (): Promise<boolean> => (await to.pd.getHealth()).problem
 const putEtcd = (cluster: Cluster, key: string, value: Uint8Array): Promise<unknown> =>
   onCluster(cluster, link => link.callPd('PdIngest', { afterTs: 0n as Ts, rows: PackedRows.of([{ key: utf8(key), value }]) }))
 
+/** `npm test` runs the first `usual` cases, and `npm run test:long` all. */
+const some = <Case>(usual: number, cases: readonly Case[]): readonly Case[] => isLong ? cases : cases.slice(0, usual)
+
 /** Stops a restore when it has written all files, or `files` of a step. Like kill -9, it runs no clean-up. */
 async function interrupt(storage: DirectoryStorage, files?: number): Promise<void> {
   const controller = new AbortController()
   const onProgress: RestoreOptions['onProgress'] = ({ done, total }) => { if (done >= (files ?? total)) controller.abort() }
-  await t.rejects(restore(storage, { signal: controller.signal, onProgress }), { name: 'AbortError' })
+  await assert.rejects(restore(storage, { signal: controller.signal, onProgress }), { name: 'AbortError' })
 }
 
 async function reset(): Promise<void> {
@@ -69,7 +74,7 @@ async function withFlip(name: string, kind: FileKind, step: number): Promise<Dir
   return at('flipped')
 }
 
-/** Calls `change` when the restore reads a raw file for the first time, which is after it has written all transactional rows. */
+/** Calls `change` before `file` is read for the first time. */
 class Meddling extends DirectoryStorage {
   constructor(name: string, readonly file: string, public change: (() => Promise<unknown>) | undefined) { super(join(root, name)) }
 
@@ -100,19 +105,17 @@ const lastRawFile = dataName((await chainOf(at('chain'), undefined)).at(-1)!.man
 
 await t.test('a resumed restore writes again what was deleted meanwhile', async t => {
   const deletions: Record<string, () => Promise<unknown>> = {
-    nothing: () => Promise.resolve(),
-    'all raw rows of a keyspace': () => to.raw.deleteRange({ prefix: '' }),
     'one raw row': () => to.raw.delete('b'),
-    'one transactional keyspace': () => to.destroyRange(prefixRange(utf8('x\0\0\0'))),
     'all transactional rows, in transactions': async () => {
       await to.transact(txn => { for (const key of ['kept', 'changed', 'added', 'again']) txn.delete(key) })
       await target.client({ keyspace: 7 }).transact(txn => { txn.delete('other') })
     },
-    'every key, with the record': async () => {
-      await to.destroyRange({ start: emptyBytes, end: encodeBytes(sharedSpace) })
-    },
+    'every key, with the record': () => to.destroyRange({ start: emptyBytes, end: encodeBytes(sharedSpace) }),
+    'all raw rows of a keyspace': () => to.raw.deleteRange({ prefix: '' }),
+    'one transactional keyspace': () => to.destroyRange(prefixRange(utf8('x\0\0\0'))),
+    nothing: () => Promise.resolve(),
   }
-  for (const [what, remove] of Object.entries(deletions)) {
+  for (const [what, remove] of some(3, Object.entries(deletions))) {
     await interrupt(at('chain'))
     await remove()
     t.ok(await isMarked())
@@ -124,15 +127,15 @@ await t.test('a resumed restore writes again what was deleted meanwhile', async 
 
 const changes: Record<string, () => Promise<unknown>> = {
   'a raw value': () => to.raw.put('b', 'other'),
+  'a value of the full backup': () => to.transact(txn => { txn.put('kept', 'other') }),
   'an expiry time': () => to.raw.put('ttl', 'v'),
   'a new raw key': () => to.raw.put('bb', '2'),
-  'a value of the full backup': () => to.transact(txn => { txn.put('kept', 'other') }),
   'a value of an incremental backup': () => to.transact(txn => { txn.put('again', 'other') }),
   'a deleted key': () => to.transact(txn => { txn.put('deleted', 'first') }),
 }
 
 await t.test('a client\'s writes stop a resumed restore and its abandoning, and are kept', async t => {
-  for (const [what, change] of Object.entries(changes)) {
+  for (const [what, change] of some(2, Object.entries(changes))) {
     await interrupt(at('chain'))
     await change()
     const before = await checksumOf(target)
@@ -152,13 +155,13 @@ await t.test('a change during a restore fails it', async t => {
     await link.call('KvIngest', 'idempotentWrite', encodeBytes(wire), context => ({ context, ...rest, isRangeUnused: true }))
   })
   const during = {
-    'a raw value': changes['a raw value']!, 'a transactional value': changes['a value of the full backup']!,
     'a raw delete': () => to.raw.delete('c'),
     'a transactional delete': () => to.transact(txn => { txn.delete('added') }),
-    'a wrong value in the first step': ingest('kept', 0n), 'a wrong value in a later step': ingest('changed', 1n),
-    'an extra key in a later step': ingest('extra', 2n), 'a key that a step deletes': ingest('deleted', 1n),
+    'a wrong value in a later step': ingest('changed', 1n), 'an extra key in a later step': ingest('extra', 2n),
+    'a wrong value in the first step': ingest('kept', 0n), 'a key that a step deletes': ingest('deleted', 1n),
+    'a raw value': changes['a raw value']!, 'a transactional value': changes['a value of the full backup']!,
   }
-  for (const [what, change] of Object.entries(during)) {
+  for (const [what, change] of some(4, Object.entries(during))) {
     const message = /changed while it was being restored.*\nthe restore of backup .* is unfinished/
     await t.rejects(restore(new Meddling('chain', lastRawFile, change)), { code: 'TargetMismatch', message }, what)
     t.ok(await isMarked())
@@ -167,7 +170,7 @@ await t.test('a change during a restore fails it', async t => {
 })
 
 await t.test('a damaged file leaves a visible state, which can be abandoned', async t => {
-  for (const [kind, step] of [['put', 0], ['delete', 1], ['etcd', -1], ['raw', -1]] as const) {
+  for (const [kind, step] of some(2, [['raw', -1], ['delete', 1], ['put', 0], ['etcd', -1]] as const).toReversed()) {
     const flipped = await withFlip('chain', kind, step)
     await t.rejects(restore(flipped), { code: 'ChecksumMismatch', message: /is damaged.*\n.*`karst backup abandon \S+flipped`/ }, kind)
     await t.rejects(create(target, at('of target')), { code: 'RestoreUnfinished' })

@@ -143,7 +143,7 @@ export class S3Storage implements BackupStorage {
       })
       pages.push(page)
       token = page.NextContinuationToken
-      if (page.IsTruncated === false && !token) return pages
+      if (page.IsTruncated === false) return pages
       if (page.IsTruncated === undefined) throw this.#malformed('list', path, 'it does not say whether the listing is complete')
       if (!token || tokens.has(token)) throw this.#malformed('list', path, 'the listing is truncated, and has no new continuation token')
       tokens.add(token)
