@@ -16,10 +16,12 @@ import type { Ts } from '../../src/common/ids.js'
 import { limits } from '../../src/common/limits.js'
 import { startCluster } from '../../src/server/cluster.js'
 import type { Cluster } from '../../src/server/cluster.js'
+import { useSteadyClock } from '../steady-clock.js'
 import { checksumOf, onCluster } from './kit.js'
 import { isolateProcess, S3Server } from './s3-server.js'
 
 isolateProcess()
+useSteadyClock()
 const [old, fresh] = [await startCluster({ stores: 1 }), await startCluster({ stores: 1 })]
 t.teardown(() => Promise.all([old.close(), fresh.close()]))
 const root = t.testdir()

@@ -26,8 +26,10 @@ import { startCluster } from '../../src/server/cluster.js'
 import type { Cluster } from '../../src/server/cluster.js'
 import { karst } from '../cli/kit.js'
 import { isLong } from '../long.js'
+import { useSteadyClock } from '../steady-clock.js'
 import { checksumOf, onCluster } from './kit.js'
 
+useSteadyClock()
 const [source, target] = [await startCluster({ stores: 1 }), await startCluster({ stores: 1 })]
 t.teardown(() => Promise.all([source.close(), target.close()]))
 const root = t.testdir()
