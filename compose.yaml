@@ -16,9 +16,15 @@ services:
   pd:
     <<: *node
     hostname: pd
+    # A request through the published port does not come from loopback, so the dashboard needs a token. The first start creates one.
+    entrypoint:
+      - sh
+      - -ec
+      - '[ -s .karst/status-token ] || (umask 077; head -c 32 /dev/urandom | base64 > .karst/status-token); exec karst "$$@"'
+      - sh
     command: >-
       pd --name pd --client-urls http://pd:2379 --peer-urls http://pd:2380 --status-addr pd:20180 --data-dir data
-      --tidb-hosts 172.29.79.200
+      --status-token-file .karst/status-token --tidb-hosts 172.29.79.200
     ports: ["127.0.0.1:2380:20180"]
     # PD creates the cluster secret in this volume, and the stores read it.
     volumes: [pd:/var/lib/karst/data, secret:/var/lib/karst/.karst]

@@ -59,7 +59,8 @@ async function checkServices(shell) {
   shell(/^systemctl enable --now .*/m.exec(guide)?.[0] ?? 'false')
   await untilItSucceeds(shell, 'karst ctl status')
   shell('karst kv put hello world')
-  console.log('ok - PD and three stores start and take a write')
+  shell('systemctl reload karst-pd@pd-1 karst-store@store-1')
+  console.log('ok - PD and three stores start, take a write and reload')
 
   const pid = 'systemctl show --property MainPID karst-store@store-1'
   const before = shell(pid)
@@ -67,22 +68,33 @@ async function checkServices(shell) {
   assert.notEqual(shell(pid), before)
   assert.equal(shell('grep -c edited /etc/karst/store-1.toml; karst kv get hello'), '1\nworld')
   console.log('ok - an upgrade restarts the nodes, and keeps data and configuration')
+
+  const manual = readFileSync(join(packageRoot, 'docs/operations.md'), 'utf8')
+  const recover = /karst ctl recover-pd --stores [^`]+/.exec(manual)?.[0].trim().replace('10.0.0.11', '127.0.0.1') ?? 'false'
+  shell('systemctl stop karst-pd@pd-1; rm -r /var/lib/karst/pd-1')
+  shell(`${recover} --yes; systemctl start karst-pd@pd-1`)
+  await untilItSucceeds(shell, 'karst ctl scheduler resume all; karst ctl status')
+  assert.match(shell('karst kv put again yes; karst kv get hello'), /world$/)
+  console.log('ok - the unit starts a PD that root has rebuilt')
   shell('systemctl stop "karst-*"')
 }
 
 /** @param {Shell} shell @param {string} root */
 async function checkCompose(shell, root) {
-  /** @type {Record<string, { command: string, profiles?: string[] }>} */
+  /** @type {Record<string, { command: string, entrypoint?: string[], profiles?: string[] }>} */
   const services = parse(readFileSync(join(packageRoot, 'compose.yaml'), 'utf8'), { merge: true }).services
   const nodes = Object.entries(services).filter(([, { profiles }]) => profiles === undefined)
   appendFileSync(join(root, 'etc/hosts'), nodes.map(([name], at) => `127.0.1.${at + 2} ${name}\n`).join(''))
-  for (const [name, { command }] of nodes) {
-    shell(`install -d -o karst /srv/home /srv/${name}; systemd-run --quiet --unit compose-${name} --remain-after-exit --uid karst \\
-      --setenv HOME=/srv/home --working-directory /srv/${name} --property LimitNOFILE=65536 karst ${command}`)
+  for (const [name, { command, entrypoint = ['karst'] }] of nodes) {
+    // systemd, like Compose, reads $$ as $.
+    const program = entrypoint.map(word => `'${word}'`).join(' ')
+    shell(`install -d -o karst /srv/home /srv/${name} /srv/${name}/.karst; systemd-run --quiet --unit compose-${name} --remain-after-exit --uid karst \\
+      --setenv HOME=/srv/home --working-directory /srv/${name} --property LimitNOFILE=65536 ${program} ${command}`)
     if (name === 'pd') await untilItSucceeds(shell, 'curl -fsS http://pd:20180/ready')
   }
   for (const [name] of nodes) await untilItSucceeds(shell, `curl -fsS http://${name}:20180/ready`)
   assert.match(shell('karst kv put hello compose --pd pd:2379; karst kv get hello --pd pd:2379'), /compose$/)
+  await untilItSucceeds(shell, 'curl -fsS -H "Authorization: Bearer $(cat /srv/pd/.karst/status-token)" http://pd:20180/dashboard/api/overview')
   shell('systemctl kill --kill-whom main compose-store-3')
   await untilItSucceeds(shell, 'systemctl show compose-store-3 | grep -qx ExecMainCode=1')
   assert.equal(shell('systemctl show --value --property ExecMainStatus compose-store-3'), '0')

@@ -9,9 +9,8 @@ import { manifest, packageRoot } from '../install/package-root.mjs'
 import { SetupError } from '../install/setup-error.mjs'
 import { run, runScript, withProgress } from '../install/steps.mjs'
 import { hasCommand } from '../install/system-packages.mjs'
+import { neededPrograms, programFiles } from './debian-contents.mjs'
 
-const programFiles = ['package.json', 'LICENSE', 'README.md', 'bin', 'dist/src', 'dist/bench', 'dist/dashboard', 'bench/native', 'docs', 'ops',
-  'packaging/systemd', 'packaging/tidb', 'schemas', 'scripts/install', 'build/Release/karst.node']
 /** They build the program, and the package is already built. */
 const buildTools = ['esbuild', 'node-gyp', 'node-addon-api']
 
@@ -38,7 +37,7 @@ function runtimeDependencies() {
 function copyProgram(folder) {
   const ownBinary = `uws_${process.platform}_${process.arch}_${process.versions.modules}.node`
   const isNeeded = (/** @type {string} */ path) => !/\/uws_\w+\.node$/.test(path) || path.endsWith(ownBinary)
-  for (const path of [...programFiles, ...runtimeDependencies()]) {
+  for (const path of [...programFiles(), ...runtimeDependencies()]) {
     cpSync(join(packageRoot, path), join(folder, path), { recursive: true, verbatimSymlinks: true, filter: isNeeded })
   }
   const node = realpathSync(process.execPath)
@@ -85,7 +84,8 @@ await runScript(async () => {
   writeFileSync(join(root, 'DEBIAN/conffiles'), `${configuration.join('\n')}\n`)
   writeFileSync(join(root, 'DEBIAN/control'), Object.entries({
     Package: 'karst', Version: version, Architecture: architecture, Maintainer: 'The karst authors', Section: 'database', Priority: 'optional',
-    'Installed-Size': parseInt(output('du', ['-sk', root])), Depends: `passwd, ${libraryDependencies(folder, root)}`, Suggests: 'logrotate',
+    'Installed-Size': parseInt(output('du', ['-sk', root])), Suggests: 'logrotate',
+    Depends: [...Object.values(neededPrograms), libraryDependencies(folder, root)].join(', '),
     Description: `distributed transactional key-value database\n Raft-replicated regions on RocksDB, for TiDB and TiKV's clients.\n`
       + ` Includes Node.js ${process.versions.node}.`,
   }).map(([field, value]) => `${field}: ${value}\n`).join(''))
