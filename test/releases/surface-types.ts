@@ -80,8 +80,9 @@ function typeLines(root: string, recorded: readonly string[] | undefined): strin
 
 /** The codes of `{"error": {"code": …}}` that commands and nodes raise themselves. Those of the library are among its types. */
 function cliErrorCodes(root: string): string[] {
+  const raised = /new (?:Command|Backup|Startup)Error\(\s*'(\w+)'/g
   return readdirSync(join(root, 'src'), { recursive: true, encoding: 'utf8' }).filter(path => path.endsWith('.ts'))
-    .flatMap(path => [...readFileSync(join(root, 'src', path), 'utf8').matchAll(/new (?:Command|Backup|Startup)Error\(\s*'(\w+)'/g)].map(([, code]) => `error ${code}`))
+    .flatMap(path => [...readFileSync(join(root, 'src', path), 'utf8').matchAll(raised)].map(([, code]) => `error ${code}`))
 }
 
 /** @param recorded  the lines to look for; undefined for a new recording */

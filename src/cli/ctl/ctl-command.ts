@@ -17,7 +17,7 @@ import { addScheduling } from './ctl-scheduler.js'
 import { addSlow } from './ctl-slow.js'
 import { addStatus, silentStores, stateText } from './ctl-status.js'
 import { addStoreLife, obstaclesOf } from './ctl-store-life.js'
-import { addUnsafeRecover } from './ctl-unsafe-recover.js'
+import { addUnsafeRecover, adviseUnsafeRecovery } from './ctl-unsafe-recover.js'
 import { printJson, printLine, printTable } from '../output.js'
 import { timeoutHelp } from '../time-limit.js'
 
@@ -145,8 +145,9 @@ function addStores(ctl: Command): void {
         const known = mustStore(await pd.getStores(), id)
         await pd.putStore({ ...known, storeId: storeId(id), state }, state === 'up' || given.force === true)
         const obstacles = state === 'offline' ? await obstaclesOf(pd, id) : []
-        if (options.json) printJson({ ok: true, id, state, ...(obstacles.length > 0 && { obstacles }) })
-        else printLine([`store ${id} is ${state}`, ...obstacles.map(text => `! it cannot be emptied yet: ${text}`)].join('\n'))
+        if (options.json) return printJson({ ok: true, id, state, ...(obstacles.length > 0 && { obstacles }) })
+        printLine([`store ${id} is ${state}`, ...obstacles.map(text => `! it cannot be emptied yet: ${text}`)].join('\n'))
+        if (given.force === true) await adviseUnsafeRecovery(pd)
       })
     })
   }

@@ -1,11 +1,12 @@
 import { existsSync } from 'node:fs'
-import { join, resolve } from 'node:path'
+import { basename, join, resolve } from 'node:path'
 import type { Command } from 'commander'
 import { shellWord } from '../../common/shell.js'
 import type { Rebuild } from '../../pd/core/rebuild.js'
 import type { PdSettings } from '../../server/config/pd-schema.js'
 import { pdSchema, pdSettings } from '../../server/config/pd-schema.js'
 import type { Surveyed } from '../../server/pd/pd-rebuild.js'
+import { inheritOwner } from '../../server/data/folder-owner.js'
 import type { LogStorage } from '../../server/data/storage.js'
 import { addressesOption } from '../arguments.js'
 import { tlsSettings } from '../../server/config/security-fields.js'
@@ -13,15 +14,15 @@ import type { TlsSettings } from '../../server/config/security-fields.js'
 import { commandTls } from '../../server/network/command-tls.js'
 import { addNodeOptions, readNodeOptions } from '../node/node-options.js'
 import type { NodeOptions } from '../node/node-options.js'
-import { CommandError, exitCodes, printJson, printLine } from '../output.js'
+import { CommandError, exitCodes, printJson, printLine, usageError } from '../output.js'
 import { openTrusted } from './trusted-channels.js'
 
 const help = `
 Use this when every PD member has lost its data. If the group still has a leader, use \`karst ctl member replace\` instead.
 It also applies when PD refuses to serve because its data is an old copy: first stop all members and move their data directories away.
   1. Keep the stores running, or start them. They wait for PD.
-  2. On PD's host, run this with the flags or --config of \`karst pd\`, including the cluster secret file:
-       karst ctl recover-pd --stores 10.0.0.2:20160 --data-dir /var/lib/karst/pd
+  2. On PD's host, run this with all the flags of \`karst pd\`, including --config, --name and the cluster secret file:
+       karst ctl recover-pd --stores 10.0.0.2:20160 --name pd-1 --data-dir /var/lib/karst/pd-1
      This dry run prints the plan and anything missing or contradictory. One store is enough if it knows the others.
   3. Repeat the command with --yes to write the new state into an empty directory.
   4. Start \`karst pd\` as usual. Start any other members with empty data directories.
@@ -33,6 +34,7 @@ const lost = ['placement rules', 'labels given by ctl', 'schedulers and store li
 
 interface RecoverOptions extends NodeOptions {
   readonly stores: readonly string[]
+  readonly name?: string
   readonly yes?: true
   readonly force?: true
 }
@@ -62,16 +64,19 @@ async function recover(settings: PdSettings, tls: TlsSettings | undefined, optio
   }
   try {
     refuseUsedFolder(settings)
+    refuseUnclearName(settings, options)
     const { found, rebuild } = await look(0)
     const isDone = options.yes === true || options.force === true
     if (!isDone) return print(settings, found, rebuild, options)
     mustBeSure(rebuild, options)
     const { openLogOnDisk } = await import('../../server/data/storage.js')
+    const setOwner = inheritOwner(settings.dataDir)
     const storage = await openLogOnDisk('pd', settings.dataDir, {})
     try {
       await write(storage, await look(rebuild.parts.generation))
     } finally {
       await storage.close()
+      setOwner()
     }
   } finally {
     close()
@@ -91,6 +96,14 @@ function refuseUsedFolder({ dataDir }: PdSettings): void {
     + 'If it is an old copy that PD refuses, or was created after the data was lost, move it away: recover-pd needs an empty --data-dir')
 }
 
+/** The systemd unit names a member, its configuration file and its folder alike, and passes that name with --name. */
+function refuseUnclearName({ name, dataDir }: PdSettings, { config, name: flag }: RecoverOptions): void {
+  const instance = basename(resolve(dataDir))
+  if (flag !== undefined || instance === name || basename(config ?? '') !== `${instance}.toml`) return
+  throw usageError(`this would create a member called ${name}, which the unit karst-pd@${instance} cannot start. Nothing was changed. `
+    + `Add --name ${instance} for that unit, or --name ${name} if you start the member with that name`)
+}
+
 const listed = (doubts: readonly string[]): string => doubts.map(doubt => `\n  ${doubt}`).join('')
 
 function mustBeSure({ doubts }: Rebuild, { force }: RecoverOptions): void {
@@ -104,12 +117,13 @@ function print({ dataDir, name }: PdSettings, { silent }: Surveyed, rebuild: Reb
   if (!isDone && doubts.length > 0) process.exitCode = exitCodes.failed
   if (json) {
     return printJson({
-      done: isDone, dataDir: resolve(dataDir), clusterId: parts.clusterId.toString(), idsAbove: parts.idBound, regions: regionCount,
+      done: isDone, name, dataDir: resolve(dataDir), clusterId: parts.clusterId.toString(), idsAbove: parts.idBound, regions: regionCount,
       timestampsFrom: new Date(parts.tsoBoundMs).toISOString(), stores: parts.stores, doubts, silent: Object.fromEntries(silent),
       lost, schedulingPaused: true,
     })
   }
   printLine(`cluster     ${parts.clusterId}`)
+  printLine(`member      ${name}`)
   const stores = parts.stores.map(({ storeId, address }) => `${storeId} (${address === '' ? 'no response' : address})`)
   printLine(`stores      ${stores.join(', ')}`)
   printLine(`regions     ${regionCount}`)

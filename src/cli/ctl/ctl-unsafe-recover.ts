@@ -2,12 +2,14 @@ import type { Command } from 'commander'
 import { toHex } from '../../common/bytes.js'
 import { storeId } from '../../common/ids.js'
 import type { StoreId } from '../../common/ids.js'
+import { haveMajority } from '../../common/region.js'
+import type { PdClient } from '../../pd/api.js'
 import { RecoveryRefusedError, UnsafeRecovery } from '../../server/pd/unsafe-recovery.js'
 import type { RecoveredLoss, RecoveryReport } from '../../server/pd/unsafe-recovery.js'
 import { withinTimeLimit } from '../connection.js'
-import { idOption, onCluster } from './ctl-cluster.js'
+import { allRegions, idOption, onCluster } from './ctl-cluster.js'
 import { boundText } from '../key-modes.js'
-import { CommandError, exitCodes, printJson, printLine } from '../output.js'
+import { CommandError, exitCodes, printAdvice, printJson, printLine } from '../output.js'
 import { timeLeftMs } from '../time-limit.js'
 import { openTrusted } from './trusted-channels.js'
 
@@ -53,6 +55,16 @@ export function addUnsafeRecover(ctl: Command): void {
         }
       })
     })
+}
+
+/** After a forced tombstone. PD cannot repair a region whose majority was on tombstones, and new stores alone do not bring it back. */
+export async function adviseUnsafeRecovery(pd: PdClient): Promise<void> {
+  const [stores, routes] = await Promise.all([pd.getStores(), allRegions(pd)])
+  const lost = stores.filter(({ state }) => state === 'tombstone').map(store => store.storeId).sort((left, right) => left - right)
+  const count = routes.filter(({ region }) => !haveMajority(region.peers, peer => !lost.includes(peer.storeId))).length
+  if (count === 0 && lost.length < stores.length) return
+  const what = lost.length === stores.length ? 'no store is left. Start new ones, and' : `regions without a majority: ${count}. For them,`
+  printAdvice(`! ${what} run: karst ctl unsafe-recover --stores ${lost.join()}`)
 }
 
 function lossText({ startKey, endKey, source, isBehind, regionId }: RecoveredLoss): string {
