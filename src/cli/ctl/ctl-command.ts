@@ -4,6 +4,7 @@ import type { StoreMeta } from '../../wire/messages.js'
 import { addressesOption, durationOption } from '../arguments.js'
 import { allRegions, idOption, mustStore, onCluster } from './ctl-cluster.js'
 import { addCompact } from './ctl-compact.js'
+import { addConfig } from './ctl-config.js'
 import { addGc } from './ctl-gc.js'
 import { addOperators } from './ctl-operator.js'
 import { addMembers } from './ctl-member.js'
@@ -65,6 +66,7 @@ Examples:
   karst ctl gc                                      show the GC safe point and what holds it back
   karst ctl resolved                                show each store's resolved timestamp
   karst ctl compact --store 3                       compact a store's files to reclaim the space of deleted data
+  karst ctl config set store log.level=debug        change a setting online; 'show' and 'reset' also exist
   karst ctl tso                                     get a timestamp
 
 Commands that change PD's state need --cluster-secret-file, unless they reach the PD leader over loopback.
@@ -84,6 +86,7 @@ export function register(program: Command): void {
   addScheduling(ctl)
   addResolved(ctl)
   addCompact(ctl)
+  addConfig(ctl)
   addTso(ctl)
   addOperators(ctl)
   addUnsafeRecover(ctl)
