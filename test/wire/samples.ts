@@ -182,7 +182,7 @@ export const requests: { readonly [N in RpcName]: readonly Requests[N][] } = {
   ReplaceMember: [{ name: 'pd-2', peerUrls: ['http://a:1', 'http://b:1'] }, { name: 'x', peerUrls: [] }],
   GetGcStatus: [{ isPoll: true }, { isPoll: false }],
   SetGcBarrier: [{ owner: 'backup-7', ts: ts(2n ** 60n), reason: 'a backup', ttlMs: 60_000 }, { owner: 'x', ts: ts(0n), reason: '', ttlMs: 0 }],
-  RaiseSafePoint: [{ safePoint: ts(2n ** 60n) }, { safePoint: ts(0n), resetsAge: true }],
+  RaiseSafePoint: [{ safePoint: ts(2n ** 60n), resetsAge: false }, { safePoint: ts(0n), resetsAge: true }],
   GetPlacement: [{}],
   SetPlacement: [{ rules: '{"group_id":"pd","id":"default","role":"voter","count":3}' }],
   CheckPlacement: [{}],

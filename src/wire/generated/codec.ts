@@ -1861,8 +1861,7 @@ export function readSetGcBarrierRequest(r: BodyReader, t: number): Requests['Set
 export function writeRaiseSafePointRequest(w: FrameWriter, v: Requests['RaiseSafePoint']): number {
   const t = w.table(layouts.raiseSafePointRequestLayout)
   w.setBig(t + 4, v.safePoint)
-  if (v.resetsAge === undefined) w.absent(t, 6)
-  else w.setU8(t + 12, v.resetsAge ? 1 : 0)
+  w.setU8(t + 12, v.resetsAge ? 1 : 0)
   return t
 }
 

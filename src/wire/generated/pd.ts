@@ -4629,9 +4629,9 @@ safePoint():bigint {
   return offset ? this.bb!.readUint64(this.bb_pos + offset) : BigInt('0');
 }
 
-resetsAge():boolean|null {
+resetsAge():boolean {
   const offset = this.bb!.__offset(this.bb_pos, 6);
-  return offset ? !!this.bb!.readInt8(this.bb_pos + offset) : null;
+  return offset ? !!this.bb!.readInt8(this.bb_pos + offset) : false;
 }
 
 static startRaiseSafePointRequest(builder:flatbuffers.Builder) {
@@ -4643,7 +4643,7 @@ static addSafePoint(builder:flatbuffers.Builder, safePoint:bigint) {
 }
 
 static addResetsAge(builder:flatbuffers.Builder, resetsAge:boolean) {
-  builder.addFieldInt8(1, +resetsAge, 0);
+  builder.addFieldInt8(1, +resetsAge, +false);
 }
 
 static endRaiseSafePointRequest(builder:flatbuffers.Builder):flatbuffers.Offset {
@@ -4651,11 +4651,10 @@ static endRaiseSafePointRequest(builder:flatbuffers.Builder):flatbuffers.Offset 
   return offset;
 }
 
-static createRaiseSafePointRequest(builder:flatbuffers.Builder, safePoint:bigint, resetsAge:boolean|null):flatbuffers.Offset {
+static createRaiseSafePointRequest(builder:flatbuffers.Builder, safePoint:bigint, resetsAge:boolean):flatbuffers.Offset {
   RaiseSafePointRequest.startRaiseSafePointRequest(builder);
   RaiseSafePointRequest.addSafePoint(builder, safePoint);
-  if (resetsAge !== null)
-    RaiseSafePointRequest.addResetsAge(builder, resetsAge);
+  RaiseSafePointRequest.addResetsAge(builder, resetsAge);
   return RaiseSafePointRequest.endRaiseSafePointRequest(builder);
 }
 
