@@ -127,6 +127,23 @@ t.test('open streams and their header fields are counted, also after their call 
   await until(() => open.heldBytes === 0)
 })
 
+t.test('open calls and forwarded calls have quotas', async t => {
+  const { server, dial } = await start(t, { limitedCallsMax: 64, forwardTo: () => new Promise(() => {}) })
+  const reader = await dial('read-only')
+  for (let count = 0; count < 49; count++) reader.open(tsoPath)
+  await until(() => server.streams.limitedCalls.total === 49)
+  t.equal(await (await dial('read-only')).call(getPath, get(1)), Status.RESOURCE_EXHAUSTED)
+  t.equal(await (await dial('read-write')).call(getPath, get(1)), Status.OK)
+  const [greedy, other, forward] = [await dial(), await dial(), { 'tikv-forwarded-host': 'store.invalid:1' }]
+  for (let count = 0; count < 448; count++) greedy.open(getPath, forward)
+  t.match(await outcomeOf(greedy.open(getPath, forward).end()), { code: Status.RESOURCE_EXHAUSTED, details: /forwarded calls/ })
+  const waiting = other.open(getPath, forward)
+  let isRefused = false
+  waiting.on('response', () => { isRefused = true })
+  await other.call(getPath, get(1))
+  t.notOk(isRefused, 'another connection is still forwarded')
+})
+
 t.test('the connections of a certificate share a quota of response memory', async t => {
   const budget = new ResponseBudget(env, 64 * mib)
   const closed: string[] = []

@@ -9,14 +9,14 @@ import type { BudgetedCall } from './request-budget.js'
 
 /** The objects of one call, here and in libnghttp2, with a short request. */
 const callBytes = 4 << 10
-/** PD's gateway sends the requests of all its clients on one connection, which carries this many. */
-const limitedCallsMax = 16_384
 
 export interface StreamLimits {
   /** For calls and their header fields. */
   readonly openBytesMax?: number
   /** For input that waits for a paused call. */
   readonly waitingBytesMax?: number
+  /** The default is what the one connection carries on which PD's gateway sends the requests of all its clients. */
+  readonly limitedCallsMax?: number
 }
 
 /** What the streams of all connections hold besides request messages and responses. */
@@ -24,9 +24,10 @@ export class StreamBudgets {
   readonly open: RequestBudget
   readonly waiting: RequestBudget
   /** The calls of certificates below admin. */
-  readonly limitedCalls = new Quota(limitedCallsMax)
+  readonly limitedCalls: Quota
 
-  constructor(clock: Clock, { openBytesMax = 256 << 20, waitingBytesMax = 128 << 20 }: StreamLimits) {
+  constructor(clock: Clock, { openBytesMax = 256 << 20, waitingBytesMax = 128 << 20, limitedCallsMax = 16_384 }: StreamLimits) {
+    this.limitedCalls = new Quota(limitedCallsMax)
     this.open = new RequestBudget(clock, openBytesMax)
     this.waiting = new RequestBudget(clock, waitingBytesMax)
   }
@@ -54,7 +55,7 @@ export class StreamMemory implements BudgetedCall, StreamAccount {
     this.#share = budgets.limitedCalls.take(this)
     if (this.#share !== undefined) return
     this.close()
-    throw new CallError(Status.RESOURCE_EXHAUSTED, overQuota(this, 'open calls', limitedCallsMax))
+    throw new CallError(Status.RESOURCE_EXHAUSTED, overQuota(this, 'open calls', budgets.limitedCalls.max))
   }
 
   isStalledSince(sinceMs: number): boolean { return this.#stream.listener?.isStalledSince(sinceMs) ?? true }

@@ -20,7 +20,8 @@ useSteadyClock()
 const ca = new TestAuthority(folder(t)).create()
 const [node, writer] = [ca.issue('node'), ca.issue('writer')]
 const cluster = await startCluster({
-  stores: 1, tls: node, pdConfig: { ...roleKeys, 'grpc-addr': '127.0.0.1:0' }, storeConfig: { ...roleKeys, 'server.grpc-addr': '127.0.0.1:0' },
+  stores: 1, tls: node, pdConfig: { ...roleKeys, 'grpc-addr': '127.0.0.1:0' },
+  storeConfig: { ...roleKeys, 'server.grpc-addr': '127.0.0.1:0', 'server.max-connections': 32 },
 })
 t.teardown(() => cluster.close())
 const [pd = ''] = cluster.pdGrpcAddresses
@@ -54,6 +55,18 @@ t.test('other keys of that keyspace stay open, and admins write all', async t =>
   t.equal(await admin.raw.get('mine'), undefined)
   await admin.raw.put('karst-restore/record', 'x')
   t.equal(fromUtf8((await writing.raw.get('karst-restore/record'))!), 'x')
+})
+
+t.test('a certificate cannot take all connections', async t => {
+  const reader = ca.issue('reader')
+  const ping = async (tls: typeof node): Promise<string> => {
+    const answer = await cluster.connection({ tls }).channel(cluster.stores[0]!.address).call('Ping', { sentAtMs: 0 }, { timeoutMs: patienceMs })
+    return answer.answered ? 'answered' : answer.failure.reason
+  }
+  let outcome = 'answered'
+  while (outcome === 'answered') outcome = await ping(reader)
+  t.match(outcome, /too many connections: the certificate "reader"/)
+  t.equal(await ping(node), 'answered')
 })
 
 t.test('a certificate cannot fill the table of GC barriers', { skip: !isLong }, async t => {
