@@ -41,15 +41,33 @@ t.test('client commands work without the addon, and a node reports its absence i
 t.test('a command runs from the bundle only if the bundle has it and is current', async t => {
   const folder = temporaryFolder(t)
   for (const path of ['bin', 'scripts/install', 'package.json']) cpSync(join(packageRoot, path), join(folder, path), { recursive: true })
-  const ran = (...args: string[]): string => runNode([join(folder, 'bin/karst.mjs'), ...args], {}).stdout.trim()
+  const ranWith = (fastStart: string, ...args: string[]): string =>
+    runNode([join(folder, 'bin/karst.mjs'), ...args], { KARST_FAST_START: fastStart }).stdout.trim()
+  const ran = (...args: string[]): string => ranWith('', ...args)
   writeFiles(folder, { 'dist/src/cli/main.js': 'console.log("modules")' })
   t.equal(ran('kv'), 'modules', 'a git install has no bundle')
   writeFiles(folder, { 'dist/src/cli/bundle/main.js': 'console.log("bundle")' })
   t.same([ran('kv'), ran('help', 'sim'), ran('store'), ran('ctl', 'store')], ['bundle', 'modules', 'modules', 'bundle'])
+  t.equal(ranWith('1', 'store'), 'bundle')
   writeFiles(folder, { 'package-lock.json': '{}' })
   t.equal(ran('kv'), 'modules', 'a checkout that was built by hand')
   writeFiles(folder, { 'dist/.karst-stamp': '' })
   t.equal(ran('kv'), 'bundle')
+})
+
+t.test('V8 accepts the code cache of the bundle, and ignores a damaged one', async t => {
+  const folder = temporaryFolder(t)
+  const isRejected = (change: string): string => runNode(['--input-type=module', '-e', `
+    import { readdirSync, truncateSync } from 'node:fs'
+    import { compileBundle, writeCodeCache } from '#scripts/install/bundle-loader.mjs'
+    const folder = ${JSON.stringify(folder)}
+    if (readdirSync(folder).length === 0) writeCodeCache(folder)
+    else {
+      const path = folder + '/' + readdirSync(folder)[0]
+      ${change}
+      console.log(compileBundle(path).cachedDataRejected)
+    }`], {}).stdout.trim()
+  t.same([isRejected(''), isRejected(''), isRejected('truncateSync(path, 1_000)')], ['', 'false', 'true'])
 })
 
 t.test('the program and the lock file report the version of package.json', async t => {

@@ -6,7 +6,7 @@ import { printJson, printLine } from '../output.js'
 
 const help = `
 The first node that starts compiles the addon by itself. Run this beforehand when that should not happen then: in a container image,
-or as root for a service whose account cannot write anywhere.
+or as root for a service whose account cannot write anywhere. It also writes V8's code cache, which makes commands start sooner.
 
 Examples:
   karst setup
@@ -18,8 +18,10 @@ export function register(program: Command): void {
   program.command('setup').description('compile the storage addon if needed, and show what this installation uses')
     .addHelpText('after', help)
     .option('--json', 'print one JSON object')
-    .action(({ json }: { readonly json?: true }) => {
+    .action(async ({ json }: { readonly json?: true }) => {
       loadAddon()
+      const { ensureCodeCache } = await import('#scripts/install/bundle-loader.mjs')
+      ensureCodeCache()
       const [version, addon, sockets] = [karstVersion(), addonPath(), socketLibraryStatus()]
       if (json) printJson({ version, addon, sockets })
       else printLine(`karst ${version} is ready\naddon    ${addon}\nsockets  ${sockets.library}: ${sockets.reason}`)

@@ -1,0 +1,94 @@
+import { Command, CommanderError } from 'commander'
+import { karstVersion } from '../server/version.js'
+import { exitCodes, usageError } from './output.js'
+import { commentExamples } from './pasting.js'
+import { reportFailure } from './failures.js'
+import { addTlsOptions } from './tls-options.js'
+
+/** Commands with a module each; only the one that is asked for is loaded. */
+interface CommandModule { readonly register: (program: Command) => void }
+
+const commands: readonly { readonly name: string; readonly about: string; readonly load: () => Promise<CommandModule> }[] = [
+  { name: 'playground', about: 'run a local cluster: PD and 3 stores',
+    load: () => import('./playground/playground-command.js') },
+  { name: 'kv', about: 'read, write, scan and watch keys, and run transactions', load: () => import('./kv/kv-command.js') },
+  { name: 'ctl', about: 'inspect and manage a cluster: stores, regions, PD members', load: () => import('./ctl/ctl-command.js') },
+  { name: 'top', about: 'show a live view of stores, hot ranges, slow requests and lock waits',
+    load: () => import('./top/top-command.js') },
+  { name: 'backup', about: 'create, list, verify and restore backups', load: () => import('./backup/backup-command.js') },
+  { name: 'pd', about: 'run a Placement Driver (PD) member', load: () => import('./node/pd-command.js') },
+  { name: 'store', about: 'run a store', load: () => import('./node/store-command.js') },
+  { name: 'setup', about: 'compile the storage addon ahead of the first start', load: () => import('./node/setup-command.js') },
+  { name: 'bench', about: 'benchmark a cluster, or compare it with etcd', load: () => optional('bench', '../../bench/bench-command.js') },
+  { name: 'verify', about: 'check consistency while nodes are killed', load: () => optional('verify', '../verify/verify-command.js') },
+  { name: 'sim', about: 'simulate clusters under faults, or replay a seed', load: () => optional('sim', '../sim/cli.js') },
+]
+
+const examples = `
+Examples:
+  karst playground                          start PD and 3 stores; Ctrl-C stops them
+  karst kv put hello world                  write a key
+  karst kv get hello                        read it
+  karst kv scan --prefix user/ --limit 10   list keys in order
+  karst ctl region                          list regions and their leaders
+  karst ctl store --json                    list stores as JSON
+  karst store --config store.toml --config-check
+
+Every command accepts --help and --json. Arguments after -- are never options: karst kv get -- -5
+Exit codes: 0 success, 1 failed or not found, 2 usage error, 3 a write may or may not have been applied.`
+
+async function optional(name: string, specifier: string): Promise<CommandModule> {
+  try {
+    return await import(specifier) as CommandModule
+  } catch (error) {
+    const isAbsent = (error as NodeJS.ErrnoException).code === 'ERR_MODULE_NOT_FOUND' && String(error).includes(specifier.substring(5))
+    if (!isAbsent) throw error
+    throw usageError(`karst ${name} is not part of this build`)
+  }
+}
+
+/** Commander writes its own errors; with --json they become one JSON object instead. */
+function prepare(command: Command, isJson: boolean): void {
+  command.exitOverride().showHelpAfterError(`(run karst ${pathOf(command)}--help for usage)`).showSuggestionAfterError()
+  command.configureOutput({ writeOut: text => process.stdout.write(commentExamples(text)) })
+  if (isJson) command.configureOutput({ writeErr: () => {} })
+  addTlsOptions(command)
+  for (const child of command.commands) prepare(child, isJson)
+}
+
+function pathOf(command: Command): string {
+  const names: string[] = []
+  for (let at: Command | null = command; at !== null && at.parent !== null; at = at.parent) names.unshift(at.name())
+  return names.map(name => `${name} `).join('')
+}
+
+/** Runs a command line. @returns the exit code. The caller must not exit at once, because output may still be on its way to a pipe. */
+export async function main(args: readonly string[]): Promise<number> {
+  for (const stream of [process.stdout, process.stderr]) {
+    stream.on('error', (error: NodeJS.ErrnoException) => { if (error.code !== 'EPIPE') throw error })
+  }
+  const isJson = args.includes('--json') || args.some(arg => arg.startsWith('--json='))
+  const program = new Command('karst').description('karst: a distributed transactional key-value database')
+    .version(karstVersion(), '-V, --version').helpOption('-h, --help').addHelpText('after', examples)
+  const words = args.filter(arg => !arg.startsWith('-'))
+  const wanted = commands.find(({ name }) => name === (words[0] === 'help' ? words[1] : words[0]))
+  try {
+    for (const { name, about, load } of commands) {
+      if (name === wanted?.name) (await load()).register(program)
+      else program.command(name).description(about)
+    }
+    prepare(program, isJson)
+    if (args.length === 0) {
+      program.outputHelp()
+      return exitCodes.usage
+    }
+    if (wanted?.name === 'kv' || wanted?.name === 'ctl') (await import('./arguments.js')).refuseGarbledArguments(args)
+    await program.parseAsync([...args], { from: 'user' })
+    return typeof process.exitCode === 'number' ? process.exitCode : exitCodes.ok
+  } catch (error) {
+    if (!(error instanceof CommanderError)) return reportFailure(error, isJson)
+    if (error.exitCode === 0) return exitCodes.ok
+    if (isJson) return reportFailure(usageError(error.message), true)
+    return exitCodes.usage
+  }
+}
