@@ -1,13 +1,15 @@
 #!/usr/bin/env node
-// Runs the built test files (dist/test/**/*.test.js) with plain node, three at a time, and reads their TAP.
+// Runs the built test files (dist/test/**/*.test.js) with plain node, in groups that share a process, and reads their TAP.
 // tap is used as a library: its own runner costs ten times as much a file.
 //   npm test                      everything
 //   npm test -- store/split       files whose path contains the text
 //   npm test -- raft --rewrite    other flags reach the test file
+//   npm test -- --alone           each file in a process of its own
 import { spawn, spawnSync } from 'node:child_process'
 import { availableParallelism, tmpdir } from 'node:os'
 import { mkdtempSync, readdirSync, rmSync } from 'node:fs'
 import { dirname, join, relative } from 'node:path'
+import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
 import { Parser } from 'tap-parser'
 import { groupTests } from './testing/groups.mjs'
@@ -19,7 +21,7 @@ const words = process.argv.slice(2).filter(text => !text.startsWith('--'))
 const flags = process.argv.slice(2).filter(text => text.startsWith('--'))
 
 // Node parses these certificates at every start, for 80 ms. The tests start thousands of processes, and connect only to loopback.
-const inherited = { ...process.env, NODE_EXTRA_CA_CERTS: undefined }
+const inherited = { KARST_FAST_START: '1', ...process.env, NODE_EXTRA_CA_CERTS: undefined }
 
 function testFiles(folder) {
   return readdirSync(folder, { withFileTypes: true }).flatMap(entry => {
@@ -41,7 +43,7 @@ function count(parser, totals, path) {
   parser.on('child', child => count(child, totals, [...path, child.name]))
   parser.on('assert', result => {
     if (result.todo || result.skip) totals.skipped++
-    else if (result.ok) totals.passed++
+    else if (result.ok) totals.passed += result.name === 'the end of the file' ? 0 : 1
     else {
       totals.failed++
       totals.failures.push(describe(result, path))
@@ -49,34 +51,43 @@ function count(parser, totals, path) {
   })
 }
 
-function runFile(group) {
-  const program = group.length === 1 ? group : [join(root, 'dist/test/run-together.js'), ...group]
+/** Runs files in one process. Calls `report` as each ends. Resolves with those that it did not reach, because the process died. */
+function runGroup(group, report) {
   return new Promise(resolve => {
-    const totals = { passed: 0, failed: 0, skipped: 0, failures: [] }
+    const waiting = [...group]
+    const fresh = () => ({ passed: 0, failed: 0, skipped: 0, failures: [], output: '' })
+    const totals = fresh()
     const parser = new Parser()
     count(parser, totals, [])
-    let output = ''
-    const started = performance.now()
     const temporary = mkdtempSync(join(tmpdir(), 'karst-test-'))
-    const child = spawn(process.execPath, ['--enable-source-maps', '--max-semi-space-size=32', '--min-semi-space-size=16', ...program, ...flags],
-      { cwd: root, env: { ...inherited, TMPDIR: temporary, HOME: temporary, TAP_TIMEOUT: String(fileMsMax / 1_000) }, stdio: ['ignore', 'pipe', 'pipe'] })
+    const child = spawn(process.execPath, ['--enable-source-maps', '--max-semi-space-size=32', '--min-semi-space-size=16',
+      join(root, 'dist/test/run-together.js'), ...group, ...flags],
+    { cwd: root, env: { ...inherited, TMPDIR: temporary, HOME: temporary, TAP_TIMEOUT: String(fileMsMax / 1_000) }, stdio: ['ignore', 'pipe', 'pipe'] })
     const timer = setTimeout(() => child.kill('SIGKILL'), fileMsMax)
-    const take = chunk => { if (output.length < 4e6) output += chunk }
-    child.stdout.on('data', chunk => { take(chunk); parser.write(chunk) })
-    child.stderr.on('data', take)
+    let hasFailed = false
+    const finish = (file, times) => {
+      hasFailed ||= totals.failed > 0
+      report(file, { ...totals, times })
+      Object.assign(totals, fresh())
+      timer.refresh()
+    }
+    parser.on('comment', line => {
+      const [, times] = /^# file done: (.*)/.exec(line) ?? []
+      if (times !== undefined) finish(waiting.shift(), times)
+    })
+    const take = line => { if (totals.output.length < 4e6) totals.output += `${line}\n` }
+    createInterface(child.stdout).on('line', line => { take(line); parser.write(`${line}\n`) })
+    createInterface(child.stderr).on('line', take)
     child.on('close', (code, signal) => {
       clearTimeout(timer)
       parser.end()
       rmSync(temporary, { recursive: true, force: true })
-      if (code !== 0 && totals.failed === 0) {
+      if (waiting.length > 0 || totals.failed > 0 || (code !== 0 && !hasFailed)) {
         totals.failed++
-        totals.failures.push(signal ? `ended by ${signal}` : `exit code ${code}`)
+        totals.failures.push(`${signal ? `ended by ${signal}` : `exit code ${code}`} ${waiting.length > 0 ? 'before the file was done' : 'after the last file'}`)
+        report(waiting.shift() ?? group.at(-1), { ...totals, times: '' })
       }
-      if (totals.passed + totals.failed === 0) {
-        totals.failed++
-        totals.failures.push('the file ran no test')
-      }
-      resolve({ ...totals, output, ms: Math.round(performance.now() - started) })
+      resolve(waiting)
     })
   })
 }
@@ -92,24 +103,26 @@ if (files.some(file => file.endsWith('.browser.test.js'))) {
   spawnSync(process.execPath, [join(root, 'scripts/bootstrap.mjs'), '--browser'], { stdio: 'inherit' })
 }
 const total = { passed: 0, failed: 0 }
-const { slow, quick } = groupTests(join(root, 'dist/test'), files)
+const groups = flags.includes('--alone') ? files.map(file => [file]) : groupTests(join(root, 'dist/test'), files)
 const failures = []
-async function lane(first, second) {
-  for (let group; (group = first.shift() ?? second.shift()) !== undefined;) {
-    const name = group.map(file => relative(join(root, 'dist'), file).replace(/\.js$/, '')).join(' ')
-    const result = await runFile(group)
-    total.passed += result.passed
-    total.failed += result.failed
-    console.log(`${result.failed === 0 ? '✓' : '✗'} ${name}  ${result.passed} passed${result.failed ? `, ${result.failed} failed` : ''}  ${result.ms} ms`)
-    if (result.failed > 0) {
-      failures.push(`${name}: ${result.failures[0]}`)
-      console.log(result.failures.slice(0, 20).map(text => `    ✗ ${text}`).join('\n'))
-      console.log(result.output.split('\n').slice(-120).map(line => `    ${line}`).join('\n'))
-    }
+function report(file, result) {
+  const name = relative(join(root, 'dist'), file).replace(/\.js$/, '')
+  total.passed += result.passed
+  total.failed += result.failed
+  console.log(`${result.failed === 0 ? '✓' : '✗'} ${name}  ${result.passed} passed${result.failed ? `, ${result.failed} failed` : ''}  ${result.times}`)
+  if (result.failed > 0) {
+    failures.push(`${name}: ${result.failures[0]}`)
+    console.log(result.failures.slice(0, 20).map(text => `    ✗ ${text}`).join('\n'))
+    console.log(result.output.split('\n').slice(-120).map(line => `    ${line}`).join('\n'))
   }
 }
-// One more process than two cores, because the slow files wait much.
-await Promise.all([lane(slow, quick), lane(quick, slow), ...availableParallelism() > 1 ? [lane(slow, quick)] : []])
+async function lane() {
+  for (let group; (group = groups.shift()) !== undefined;) {
+    while (group.length > 0) group = await runGroup(group, report)
+  }
+}
+// More processes than cores, because many files wait for much of their time.
+await Promise.all(Array.from({ length: Math.min(2 * availableParallelism(), 8) }, lane))
 for (const failure of failures) console.log(`failed: ${failure}`)
 console.log(`${total.passed} passed, ${total.failed} failed`)
 process.exit(total.failed === 0 ? 0 : 1)

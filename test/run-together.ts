@@ -1,11 +1,33 @@
-/** Runs the given test files one after the other in this process, so that they share loaded modules and compiled code. */
-import { basename } from 'node:path'
+/** Runs the given test files one after the other in this process, so that they share loaded modules and optimized code. */
+import { mkdtempSync, readFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import t from 'tap'
 
+/** Of this process and of the children that it has waited for. */
+function cpuMs(): number {
+  const stat = readFileSync('/proc/self/stat', 'utf8')
+  return 10 * stat.slice(stat.lastIndexOf(')') + 2).split(' ').slice(11, 15).reduce((sum, ticks) => sum + Number(ticks), 0)
+}
+
+// A file's top-level teardown runs when that file is done, and not when the process ends.
+const teardowns: (() => unknown)[] = []
+t.teardown = t.after = (run: () => unknown) => { teardowns.push(run) }
+
+let [startMs, startCpuMs] = [0, 0]
 for (const file of process.argv.slice(2).filter(word => !word.startsWith('--'))) {
   const before = t.counts.total
-  await import(pathToFileURL(file).href)
+  // tap would name this folder after the whole command line.
+  t.testdirName = mkdtempSync(join(tmpdir(), 'testdir-'))
+  await import(pathToFileURL(file).href).catch((error: unknown) => t.test('loading the file', () => { throw error }))
   // Subtests run in order, so this one waits for those of the file.
-  await t.test(basename(file), async check => { check.ok(t.counts.total > before, 'the file ran tests') })
+  await t.test('the end of the file', async check => {
+    for (const run of teardowns.splice(0).reverse()) await run()
+    if (t.counts.total === before) check.fail('the file ran no test')
+  })
+  const [ms, cpu] = [performance.now(), process.platform === 'linux' ? cpuMs() : 0]
+  // scripts/test.mjs reads this line.
+  t.comment(`file done: ${Math.round(ms - startMs)} ms, ${cpu - startCpuMs} ms CPU`);
+  [startMs, startCpuMs] = [ms, cpu]
 }

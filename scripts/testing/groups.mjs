@@ -1,39 +1,48 @@
 // @ts-check
-// Decides which test files share a process, and which start first.
+// Decides which test files share a process, and which start first. A process of its own costs a file a second for loading modules, and
+// several more until V8 has optimized the same code again.
 import { readFileSync } from 'node:fs'
-import { dirname, relative } from 'node:path'
+import { relative } from 'node:path'
 
-/** Modules whose tests are pure or run in virtual time. Most of their CPU time would go to loading and compiling the same code. */
-const sharedFolders = /^(client|mvcc|pd|raft|rawkv|sim|store|txn|verify|wire)\//
-/** Signs that a file changes or measures its process, or keeps resources until it exits. */
-const needsOwnProcess = /steady-clock|startCluster|node:child_process|process\.(env|memoryUsage|on)\b|^t\.teardown/m
-const groupFilesMax = 12
-/** These start clusters of processes: they take long, and wait for much of that time. */
-const slowFiles = /e2e|browser|verify\/command|bench\/smoke|sim\/plants/
+/** Signs that a file measures or changes its whole process. */
+const needsOwnProcess = /memoryUsage|setFlagsFromString|useSockets\(|process\.(on\(|env(\.\w+|\[[^\]]+\]) = )/
+/**
+ * The first pattern that matches a file's path gives its family. The files of a family run the same code, and are dealt to this many
+ * processes. Families start in this order, so that the longest are not left for the end.
+ * @type {readonly { path: RegExp, processes: number }[]}
+ */
+const families = [
+  { path: /^sim\//, processes: 1 },
+  { path: /^(client|verify)\//, processes: 2 },
+  { path: /^(pd|server\/metrics\/alarms)/, processes: 2 },
+  { path: /^(store|txn|rawkv|mvcc|raft|wire)\//, processes: 2 },
+  // These wait for real processes for much of their time.
+  { path: /\.browser\./, processes: 2 },
+  { path: /e2e|^(bench|cli|releases|install)\//, processes: 10 },
+  { path: /^(server|backup|dashboard|docs)\//, processes: 3 },
+  { path: /^(gateway|coprocessor)\//, processes: 2 },
+  { path: /^/, processes: 4 },
+]
 
 /**
  * @param {string} folder  dist/test
  * @param {readonly string[]} files  sorted
- * @returns {{ slow: string[][], quick: string[][] }} the files of each process
+ * @returns {string[][]} the files of each process, in the order in which to start them
  */
 export function groupTests(folder, files) {
-  /** @type {{ slow: string[][], quick: string[][] }} */
-  const groups = { slow: [], quick: [] }
-  /** @type {Map<string, string[]>} */
-  const open = new Map()
+  /** @type {Map<string, { family: number, files: string[] }>} */
+  const groups = new Map()
+  /** @type {Map<string, number>} */
+  const dealt = new Map()
   for (const file of files) {
-    const name = relative(folder, file)
-    if (slowFiles.test(name)) groups.slow.push([file])
-    else if (!sharedFolders.test(name) || needsOwnProcess.test(readFileSync(file, 'utf8'))) groups.quick.push([file])
-    else {
-      const [module = ''] = dirname(name).split('/')
-      let group = open.get(module)
-      if (group === undefined || group.length === groupFilesMax) {
-        open.set(module, group = [])
-        groups.quick.push(group)
-      }
-      group.push(file)
-    }
+    const text = readFileSync(file, 'utf8')
+    const family = families.findIndex(({ path }) => path.test(relative(folder, file)))
+    // The steady clock replaces the timers of its process for good.
+    const kind = needsOwnProcess.test(text) ? file : `${family} ${text.includes('steady-clock')}`
+    const count = dealt.get(kind) ?? 0
+    dealt.set(kind, count + 1)
+    const key = `${kind} ${count % (families[family]?.processes ?? 1)}`
+    groups.set(key, { family, files: [...groups.get(key)?.files ?? [], file] })
   }
-  return groups
+  return [...groups.values()].sort((left, right) => left.family - right.family || right.files.length - left.files.length).map(group => group.files)
 }
