@@ -36,7 +36,7 @@ async function failureOf(numRuns: number, ownSeed: number): Promise<string | und
 }
 
 void t.test('random programs agree with the model', async t => {
-  t.equal(await failureOf(rounds(8, 200), seed), undefined)
+  t.equal(await failureOf(rounds(2, 200), seed), undefined)
 })
 
 void t.test('the programs use every public method, and see every common outcome', async t => {

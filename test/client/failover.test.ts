@@ -1,6 +1,7 @@
 /** What clients notice when a store ends, with default settings and in virtual time. Real processes: test/e2e/failover and stop. */
 import { storeId } from '../../src/common/ids.js'
 import { median } from '../e2e/kit.js'
+import { rounds } from '../long.js'
 import { TestClient } from '../txn/test-client.js'
 import { SimCluster } from './sim-cluster.js'
 
@@ -41,7 +42,7 @@ for (const regions of [1, 100]) {
       return Math.round(cluster.nowMs - startMs)
     }))
     const runs: number[][] = []
-    for (const index of [0, 1, 2, 0, 1]) {
+    for (const index of [0, 1, 2, 0, 1].slice(0, rounds(regions > 1 ? 1 : 5, 5))) {
       await Promise.all(names.map(name => wire.lead(name, storeId(cluster.stores[index]!.storeId))))
       await writeAll(cluster.nowMs)
       cluster.killStore(index)

@@ -38,7 +38,7 @@ t.test('one region: the first write after its leader was killed', async t => {
     const [time = Infinity] = await killAndWrite(running, victim, ['failover'])
     times.push(Math.round(time))
     t.not(await running.connection.client.raw.get('failover'), undefined, 'the others serve')
-    await bringBack(running, victim)
+    if (run < runs - 1) await bringBack(running, victim)
   }
   t.comment(`median ${median(times)} ms of ${times.join(', ')}`)
 })

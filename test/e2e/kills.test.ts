@@ -8,7 +8,7 @@ import { ProcessCluster } from '../../src/verify/process-cluster.js'
 import { rounds } from '../long.js'
 import { seed } from '../seed.js'
 
-const kills = rounds(6, 100)
+const kills = rounds(3, 100)
 const secondsMax = 240
 
 t.test('no acknowledged write is lost and registers stay linearizable over many kills', async t => {

@@ -7,8 +7,10 @@ import { connectTo, waitReplicated, waitServing } from '../../src/verify/cluster
 import { ProcessCluster } from '../../src/verify/process-cluster.js'
 import type { NodeProcess, ProcessClusterOptions } from '../../src/verify/process-cluster.js'
 import { Survival } from '../../src/verify/survival.js'
-import { waitFor } from '../../src/verify/waiting.js'
+import type { SurvivalClient } from '../../src/verify/survival.js'
+import { sleep, waitFor } from '../../src/verify/waiting.js'
 import { patientElections } from '../cli/kit.js'
+import { isLong } from '../long.js'
 
 export const readyMsMax = 120_000
 export const operationMsMax = 30_000
@@ -66,12 +68,18 @@ export interface Load {
   stop(): Promise<void>
 }
 
+/** The pace of a load in `npm test`. Under `npm run test:long` it runs as fast as it can. */
+const writeEveryMs = 4
+
 /** Writers of keys that are written once; Survival knows what became of each. Ends with the test. */
 export function startLoad(t: Ending, { connection }: Pick<Running, 'connection'>, prefix: string, writers: number): Load {
   const survival = new Survival(prefix)
   const abort = new AbortController()
   const broken: unknown[] = []
-  const running = survival.load([connection.client], writers, abort.signal, operationMsMax).catch((error: unknown) => broken.push(error))
+  const { raw } = connection.client
+  const put: SurvivalClient['raw']['put'] = (...args) => sleep(writers * writeEveryMs).then(() => raw.put(...args))
+  const client = isLong ? connection.client : { raw: { put, batchGet: raw.batchGet.bind(raw) } }
+  const running = survival.load([client], writers, abort.signal, operationMsMax).catch((error: unknown) => broken.push(error))
   const stop = async (): Promise<void> => {
     abort.abort()
     await running

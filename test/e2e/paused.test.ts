@@ -10,6 +10,7 @@ import { engineKeyOfText } from '../../src/verify/cluster-access.js'
 import { sleep, waitFor } from '../../src/verify/waiting.js'
 import { utf8 } from '../../src/common/bytes.js'
 import { wireKey } from '../../src/rawkv/codec.js'
+import { rounds } from '../long.js'
 import { seed } from '../seed.js'
 import { readyMsMax, residentBytes, startLoad, startProcesses } from './kit.js'
 
@@ -74,12 +75,12 @@ t.test('a follower that stands still under load does not fill its leader with me
       written++
     }
   })
-  await sleep(3_000)
+  await sleep(rounds(1_000, 3_000))
   const before = residentBytes(leader)
   const writtenBefore = written
   cluster.pause(follower)
   const samples: number[] = []
-  for (let i = 0; i < 20 || (written - writtenBefore <= 500 && i < 240); i++) {
+  for (let i = 0; i < rounds(6, 20) || (written - writtenBefore <= 500 && i < 240); i++) {
     await sleep(500)
     samples.push(residentBytes(leader))
   }

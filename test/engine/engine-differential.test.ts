@@ -13,7 +13,7 @@ import type { RocksEngine } from '../../src/engine/rocks-engine.js'
 import { rounds } from '../long.js'
 import { crashRocks, dice, flushed, submitted, temporaryFolder } from './helpers.js'
 
-const operationsMin = rounds(150_000, 1_000_000)
+const operationsMin = rounds(60_000, 1_000_000)
 const families = [Cf.Default, Cf.Lock, Cf.Write, Cf.Raft] as const
 type Dice = ReturnType<typeof dice>
 

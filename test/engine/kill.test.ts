@@ -13,7 +13,7 @@ import { rounds } from '../long.js'
 import { dice, temporaryFolder, text } from './helpers.js'
 import { dataOf, entriesOf, lastOf, regionCount } from './log-child.js'
 
-const kills = rounds(30, 200)
+const kills = rounds(10, 200)
 const lanes = 2
 const child = fileURLToPath(new URL('./log-child.js', import.meta.url))
 

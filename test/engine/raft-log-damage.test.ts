@@ -8,6 +8,7 @@ import type { RaftLog } from '../../src/engine/api.js'
 import { LogCorruptionError, openNativeRaftLog } from '../../src/engine/native-raft-log.js'
 import type { NativeRaftLog } from '../../src/engine/native-raft-log.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
+import { rounds } from '../long.js'
 import { copyLog, groupHeaderBytes, groupsOf, readFields, sealOf, segmentFiles, writeHeader } from './log-files.js'
 import type { Group } from './log-files.js'
 import { describeLog, durable, entries, hard, key, region, temporaryFolder } from './helpers.js'
@@ -86,7 +87,8 @@ void t.test('a tail cut or garbled at any byte costs at most its batch', async t
   const last = groupsOf(dir).at(-1)!
   t.equal(last.records, 4)
   let lost = 0
-  for (let at = 0; at < last.bytes; at++) {
+  let places = 0
+  for (let at = 0; at < last.bytes; at += rounds(5, 1), places++) {
     for (const harm of ['cut', 'zero', 'garble'] as const) {
       copyLog(dir, copy)
       change(copy, last.file, bytes => {
@@ -101,7 +103,7 @@ void t.test('a tail cut or garbled at any byte costs at most its batch', async t
       await reopened.close()
     }
   }
-  t.ok(lost > last.bytes * 2, `the batch was lost ${lost} times of ${last.bytes * 3}: the harm was real`)
+  t.ok(lost > places * 2, `the batch was lost ${lost} times of ${places * 3}: the harm was real`)
   await log.close()
   folder.remove()
 })

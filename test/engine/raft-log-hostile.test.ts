@@ -10,6 +10,7 @@ import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import {
   copyLog, groupHeaderBytes, groupsOf, keyedSeal, plainSeal, readFields, readSecret, sealOf, segmentFiles, sipHash, writeHeader,
 } from './log-files.js'
+import { rounds } from '../long.js'
 import type { Seal } from './log-files.js'
 import { describeLog, durable, entries, entry, region, temporaryFolder } from './helpers.js'
 import { fuzzLog } from './raft-log-fuzz.js'
@@ -70,11 +71,12 @@ for (const [kind, seal] of [['of format 1', plainSeal], ['with a guessed secret'
   })
 }
 
-void t.test('two thousand hostile tails: none refused, nothing believed', async t => {
+void t.test('hostile tails: none refused, nothing believed', async t => {
   const seed = 90210
-  const outcome = await fuzzLog({ seed, count: 2000 })
-  t.equal(outcome.tails, 2000)
-  t.ok(outcome.headers > 20_000, `seed ${seed}: ${outcome.headers} headers`)
+  const count = rounds(400, 2_000)
+  const outcome = await fuzzLog({ seed, count })
+  t.equal(outcome.tails, count)
+  t.ok(outcome.headers > 10 * count, `seed ${seed}: ${outcome.headers} headers`)
 })
 
 void t.test('the tag is SipHash-2-4, and the page tells how the files are sealed', async t => {

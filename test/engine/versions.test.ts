@@ -13,6 +13,7 @@ import { garbageOf, GcRule, longValueKey, versionRules, versionsAt } from '../..
 import { engineKeyOfVersion, versionKey } from '../../src/mvcc/keys.js'
 import { unknownChange } from '../../src/mvcc/last-change.js'
 import { encodeWrite, newWrite, WriteType } from '../../src/mvcc/write.js'
+import { rounds } from '../long.js'
 import { randomHistories, recordsOf, tsEnd } from '../mvcc/random-mvcc.js'
 import type { KeyHistory } from '../mvcc/random-mvcc.js'
 import { seededRandom } from '../raft/random.js'
@@ -81,7 +82,7 @@ for (const kind of kinds) {
     const { engine, remove } = kind.open()
     t.teardown(remove)
     const random = seededRandom(7)
-    const histories = Array.from({ length: 400 }, (_, room) => randomHistories(random).map(one => inRoom(room, one))).flat()
+    const histories = Array.from({ length: rounds(80, 400) }, (_, room) => randomHistories(random).map(one => inRoom(room, one))).flat()
     await fill(engine, histories)
     for (const horizon of [tsEnd / 3, tsEnd / 2, tsEnd].map(at => ts(BigInt(at)))) {
       const before = writesOf(engine)

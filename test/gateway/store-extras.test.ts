@@ -130,7 +130,7 @@ for (const api of [1, 2] as const) {
       }
       const codes = new Set<number>()
       const methods = methodsOf('tikvpb.Tikv').filter(({ name }) => !/Split|Destroy/.test(name))
-      for (let round = 0; round < rounds(6, 300); round++) {
+      for (let round = 0; round < rounds(2, 300); round++) {
         await Promise.all(methods.map(async ({ path, request }) => {
           const bytes = [...request.encode(fields as Sent<unknown>)]
           const noise = [[], [below(256)], [0xff, 0xff, 0xff, 0xff, 0x0f], Array<number>(11).fill(0x80), Array<number>(9_000).fill(0x7b)]

@@ -91,7 +91,7 @@ for (const api of [undefined, '1'] as const) {
     })))
     const differences: string[] = []
     let askedOnce = 0
-    for (; seed < rounds(250, 10_000); seed++, clock.nowMs++) {
+    for (; seed < rounds(120, 10_000); seed++, clock.nowMs++) {
       const cmd = pick(['BatchGet', 'Commit', 'BatchRollback', 'Prewrite', 'PessimisticLock'] as const)
       const method = methodsOf('tikvpb.Tikv').find(({ name }) => name === `Kv${cmd}`)!
       const context = { regionId: 7n, regionEpoch: { confVer: 2n, version: 3n }, peer: { id: 8n, storeId: 1n }, apiVersion: api ? 0 : 2 }

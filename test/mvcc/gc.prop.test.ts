@@ -16,11 +16,12 @@ import { describeAnswer } from '../../src/mvcc/read-text.js'
 import { readKeys, scanKeys } from '../../src/mvcc/reader.js'
 import { encodeWrite, newRollback, newWrite, WriteType } from '../../src/mvcc/write.js'
 import type { Write } from '../../src/mvcc/write.js'
+import { rounds } from '../long.js'
 import { seededRandom } from '../raft/random.js'
 import { randomGet, randomHistories, randomScan, recordsOf, tsEnd } from './random-mvcc.js'
 import { engineWith } from './stored.js'
 
-const rounds = 800
+const seeds = rounds(300, 800)
 const everything = { start: new Uint8Array(0), end: new Uint8Array(0), rowsMax: 1e6, bytesMax: Infinity }
 const rowsOf = (engine: MemEngine): readonly Row[] => engine.scan({ cf: Cf.Write, ...everything }).rows
 
@@ -42,7 +43,7 @@ function compactSome(engine: MemEngine, horizon: Ts, random: Random): void {
 
 /** Nobody can tell the difference who reads at the horizon or above. */
 t.test('whatever goes in whatever order, a reader at the horizon or above finds the same', async t => {
-  for (let seed = 1; seed <= rounds; seed++) {
+  for (let seed = 1; seed <= seeds; seed++) {
     const random = seededRandom(seed)
     const histories = randomHistories(random)
     const [engine, untouched] = [engineWith(recordsOf(histories)), engineWith(recordsOf(histories))]
@@ -63,7 +64,7 @@ t.test('whatever goes in whatever order, a reader at the horizon or above finds 
       horizon += random.below(8)
     }
   }
-  t.pass(`${rounds} histories`)
+  t.pass(`${seeds} histories`)
 })
 
 const engineKey = encodeBytes(Buffer.from('k'))

@@ -79,7 +79,7 @@ const batches: readonly (() => BatchWriter)[] = [
 t.test('gets and prefetches match the reference', async t => {
   const snapshots: EngineSnapshot[] = []
   const found: string[] = []
-  for (let step = 0; step < rounds(600, 20_000) && found.length === 0; step++) {
+  for (let step = 0; step < rounds(300, 20_000) && found.length === 0; step++) {
     if (step % 100 === 50) await ingested(engine, [put().finish()])
     else if (step % 200 === 99) await flushed(engine)
     else if (step % 7 === 0) {

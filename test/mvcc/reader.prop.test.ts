@@ -11,12 +11,13 @@ import type { ReadAt, ScanRead } from '../../src/mvcc/read.js'
 import { readKeys, scanKeys } from '../../src/mvcc/reader.js'
 import { bytesText } from '../../src/mvcc/text.js'
 import { newWrite, WriteType } from '../../src/mvcc/write.js'
+import { rounds } from '../long.js'
 import { seededRandom } from '../raft/random.js'
 import { randomGet, randomHistories, randomReadAt, randomScan, recordsOf } from './random-mvcc.js'
 import type { KeyHistory } from './random-mvcc.js'
 import { engineWith } from './stored.js'
 
-const rounds = 1_000
+const seeds = rounds(300, 1_000)
 
 /** A second opinion that shares nothing with the reader: what a key shows, by looking at all of its history. */
 function modelOf(history: KeyHistory, at: ReadAt): string | undefined {
@@ -45,7 +46,7 @@ function modelOf(history: KeyHistory, at: ReadAt): string | undefined {
 const outcome = (line: string): string => line.includes('! Locked') ? 'locked' : line.includes('! WriteConflict') ? 'conflict' : line.split(' = ')[1]!
 
 t.test('a get answers what the whole history of the key says', async t => {
-  for (let seed = 1; seed <= rounds; seed++) {
+  for (let seed = 1; seed <= seeds; seed++) {
     const random = seededRandom(seed)
     const histories = randomHistories(random)
     const engine = engineWith(recordsOf(histories))
@@ -56,7 +57,7 @@ t.test('a get answers what the whole history of the key says', async t => {
       if (found !== modelOf(history, at)) t.fail(`seed ${seed}, ${bytesText(history.key)}: ${found} instead of ${modelOf(history, at)}`)
     }
   }
-  t.pass(`${rounds} histories`)
+  t.pass(`${seeds} histories`)
 })
 
 const whole = { rowsMax: Infinity, bytesMax: Infinity, keysMax: Infinity }
@@ -64,7 +65,7 @@ const wholeScan = (read: ScanRead): ScanRead => ({ ...read, ...whole })
 const rowsText = (answer: ReturnType<typeof scanKeys>): string[] => describeAnswer(answer).split('\n').slice(0, answer.rows.length)
 
 t.test('a scan is the gets of its keys, downwards the same turned round, and pages make the whole', async t => {
-  for (let seed = 1; seed <= rounds; seed++) {
+  for (let seed = 1; seed <= seeds; seed++) {
     const random = seededRandom(seed)
     const histories = randomHistories(random)
     const engine = engineWith(recordsOf(histories))

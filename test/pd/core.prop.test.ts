@@ -9,6 +9,7 @@ import { IdAllocator } from '../../src/pd/core/id-allocator.js'
 import { keyBytes, keyText } from '../../src/pd/core/key-text.js'
 import { RegionTree } from '../../src/pd/core/region-tree.js'
 import { fc } from '../fast-check.js'
+import { rounds } from '../long.js'
 import { Group, World, ask, dice } from './kit.js'
 import { beat, peer, region, store } from './samples.js'
 
@@ -117,7 +118,8 @@ t.test('a late report does not bring a merged region back into the hole of a lat
 t.test('the region tree agrees with a list: puts, overlaps, stale heartbeats, lookups, scans, counts', async t => {
   let accepted = 0
   let stale = 0
-  for (let seed = 1; seed <= 30; seed++) {
+  const seeds = rounds(6, 30)
+  for (let seed = 1; seed <= seeds; seed++) {
     const random = dice(seed)
     const below = (bound: number): number => Math.floor(random() * bound)
     const tree = new RegionTree()
@@ -164,7 +166,7 @@ t.test('the region tree agrees with a list: puts, overlaps, stale heartbeats, lo
       && (i === 0 || one.region.startKey.length > 0)) && naive.regions.at(-1)?.region.endKey.length === 0
     t.equal(tree.coversAllKeys(), isWhole)
   }
-  t.ok(accepted > 2_000 && stale > 2_000, `${accepted} accepted, ${stale} stale`)
+  t.ok(Math.min(accepted, stale) > 2_000 * seeds / 30, `${accepted} accepted, ${stale} stale`)
 })
 
 t.test('ids are never given twice, over two proposers and lost windows', async t => {

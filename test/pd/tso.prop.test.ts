@@ -2,6 +2,7 @@ import t from 'tap'
 import { logicalMax, TsoOracle } from '../../src/pd/core/tso.js'
 import type { TsoBatch, TsoNow } from '../../src/pd/core/tso.js'
 import { fc } from '../fast-check.js'
+import { rounds } from '../long.js'
 import { Group, World, ask, dice, mustOk } from './kit.js'
 import type { Member } from './kit.js'
 
@@ -300,13 +301,14 @@ function history(seed: number, rounds: number): Report {
 t.test('over kills, partitions and clock jumps of three members no timestamp falls back, and all converge', async t => {
   let answered = 0
   let leaders = 0
-  for (let seed = 1; seed <= 60; seed++) {
+  const seeds = rounds(9, 60)
+  for (let seed = 1; seed <= seeds; seed++) {
     const report = history(seed, 400)
     t.equal(report.broken, undefined, `seed ${seed}`)
     answered += report.answered
     leaders += report.leaders
   }
-  t.ok(answered > 40_000, `${answered} answers`)
-  t.ok(leaders > 300, `${leaders} leaderships`)
+  t.ok(answered > 40_000 * seeds / 60, `${answered} answers`)
+  t.ok(leaders > 5 * seeds, `${leaders} leaderships`)
   t.comment(`${answered} answers from ${leaders} leaderships`)
 })

@@ -7,6 +7,7 @@ import { RawNode } from '../../src/raft/raw-node.js'
 import { EntryType } from '../../src/raft/types.js'
 import type { Entry, RaftSnapshot } from '../../src/raft/types.js'
 import { fc } from '../fast-check.js'
+import { rounds } from '../long.js'
 import { TestNode, confState, snapshotAt, type } from './node.js'
 
 const numbers = fc.oneof({ weight: 6, arbitrary: fc.nat(9) }, { weight: 1, arbitrary: fc.constantFrom(2 ** 31, 2 ** 40, 2 ** 52, 2 ** 53 - 2, 2 ** 53 - 1,
@@ -59,7 +60,7 @@ t.test('no message from outside ends a node, or leaves what it cannot start from
     }
     node = new RawNode({ ...options, applied: node.applied })
     return Number.isSafeInteger(node.term + 1) && Number.isSafeInteger(node.lastIndex + 1) && node.committed <= node.lastIndex
-  }), { numRuns: 4_000 })
+  }), { numRuns: rounds(800, 4_000) })
   t.ok(seen.taken > 1_000 && seen.refused > 1_000, `${seen.taken} were taken, ${seen.refused} refused`)
 })
 

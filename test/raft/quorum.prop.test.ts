@@ -4,6 +4,7 @@ import { IdSet } from '../../src/raft/quorum/id-set.js'
 import { jointCommittedIndex, jointVoteResult } from '../../src/raft/quorum/joint.js'
 import { majorityCommittedIndex, majorityVoteResult } from '../../src/raft/quorum/majority.js'
 import { fc } from '../fast-check.js'
+import { rounds } from '../long.js'
 
 const ids = fc.uniqueArray(fc.integer({ min: 1, max: 9 }), { maxLength: 9 })
 const acked = fc.dictionary(fc.constantFrom(...'123456789'), fc.integer({ min: 1, max: 20 }))
@@ -24,7 +25,7 @@ function naiveCommitted(voters: readonly number[], given: Record<string, number>
 
 t.test('the committed index of a majority is the highest that a majority has', async t => {
   fc.assert(fc.property(ids, acked, (voters, given) =>
-    majorityCommittedIndex(IdSet.of(voters), lookup(given)) === naiveCommitted(voters, given)), { numRuns: 5_000 })
+    majorityCommittedIndex(IdSet.of(voters), lookup(given)) === naiveCommitted(voters, given)), { numRuns: rounds(1_000, 5_000) })
   t.pass()
 })
 
@@ -35,7 +36,7 @@ t.test('the committed index of a joint quorum is the smaller one, whatever the o
     const outgoing = IdSet.of(right)
     return jointCommittedIndex({ incoming, outgoing }, lookup(given)) === naive
       && jointCommittedIndex({ incoming: outgoing, outgoing: incoming }, lookup(given)) === naive
-  }), { numRuns: 5_000 })
+  }), { numRuns: rounds(1_000, 5_000) })
   t.pass()
 })
 
@@ -51,7 +52,7 @@ t.test('a vote is won when yes is a quorum, lost when it cannot become one', asy
     const joint = halves.includes('lost') ? 'lost' : halves.includes('pending') ? 'pending' : 'won'
     return majorityVoteResult(IdSet.of(left), voteMap(given)) === halves[0]
       && jointVoteResult({ incoming: IdSet.of(left), outgoing: IdSet.of(right) }, voteMap(given)) === joint
-  }), { numRuns: 5_000 })
+  }), { numRuns: rounds(1_000, 5_000) })
   t.pass()
 })
 
@@ -60,7 +61,7 @@ t.test('two quorums of one configuration always share a voter', async t => {
     const won = (given: Record<string, boolean>): boolean =>
       majorityVoteResult(IdSet.of(voters), voteMap(given)) === 'won'
     return !(won(first) && won(second)) || voters.some(id => first[id] === true && second[id] === true)
-  }), { numRuns: 5_000 })
+  }), { numRuns: rounds(1_000, 5_000) })
   t.pass()
 })
 

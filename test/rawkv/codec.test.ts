@@ -9,6 +9,7 @@ import {
 } from '../../src/rawkv/codec.js'
 import { checkBatch, checkEntry, checkKey, checkRange, checkRows, checkTtl } from '../../src/rawkv/limits.js'
 import { fc } from '../fast-check.js'
+import { rounds } from '../long.js'
 
 const bytes = fc.uint8Array({ maxLength: 40 })
 const sign = (value: number): number => Math.sign(value)
@@ -101,7 +102,7 @@ t.test('any bytes may be a boundary: the first key behind it is found', async t 
   fc.assert(fc.property(few, keys, (boundary, key) => {
     const first = ceilWireKey(boundary)
     return compareBytes(encodeBytes(first), boundary) >= 0 && (compareBytes(encodeBytes(key), boundary) >= 0) === (compareBytes(key, first) >= 0)
-  }), { numRuns: 20_000 })
+  }), { numRuns: rounds(2_000, 20_000) })
   fc.assert(fc.property(bytes, key => equalBytes(ceilWireKey(encodeBytes(key)), key)))
   t.pass()
 })

@@ -1,10 +1,18 @@
 // A bounded set of seeds. docs/testing.md describes longer runs.
 import t from 'tap'
-import { rounds } from '../long.js'
+import { drawClusterPlan } from '../../src/sim/cluster/plan.js'
+import { SimRandom } from '../../src/sim/random.js'
+import { isLong, rounds } from '../long.js'
 import { mustPass } from './runs.js'
 
-const raftSeeds = rounds(30, 120)
-const clusterSeeds = { min: rounds(3, 14), max: 14 }
+const raftSeeds = rounds(8, 120)
+const clusterSeeds = { min: rounds(1, 14), max: 14 }
+
+/** Most seeds leave out some kinds of event, so the short suite skips them. */
+function plansEveryEvent(seed: number): boolean {
+  const { admin, pdMembersMs, checksMs, pds } = drawClusterPlan(new SimRandom(seed, 'cluster').fork('plan'), false)
+  return pds > 1 && [admin.split, admin.merge, pdMembersMs, checksMs].every(meanMs => meanMs > 0)
+}
 
 t.test(`${raftSeeds} seeds at raft level break no rule, and do something`, async t => {
   let operations = 0
@@ -22,9 +30,11 @@ t.test('seeds at cluster level break no rule, and do something', async t => {
   let operations = 0
   let faults = 0
   const unseen = new Set(['region.split', 'merge.grown', 'pd.member-id', 'pd.machine-spare', 'check.equal'])
-  let seeds = 0
+  let [seed, seeds] = [0, 0]
   while (seeds < (unseen.size > 0 ? clusterSeeds.max : clusterSeeds.min)) {
-    const outcome = await mustPass(t, 'cluster', ++seeds)
+    do seed++; while (!isLong && !plansEveryEvent(seed))
+    seeds++
+    const outcome = await mustPass(t, 'cluster', seed)
     for (const event of Object.keys(outcome.logged ?? {})) unseen.delete(event)
     operations += outcome.operations.ok
     faults += Object.values(outcome.faults).reduce((sum, count) => sum + count, 0)

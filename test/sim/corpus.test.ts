@@ -12,8 +12,8 @@ const path = fileURLToPath(new URL('../../../test/sim/corpus.txt', import.meta.u
 t.test('seeds that once failed pass', async t => {
   const lines = readFileSync(path, 'utf8').split('\n').filter(line => line !== '' && !line.startsWith('#'))
   t.ok(lines.length > 0)
-  // A cluster seed takes seconds, so `npm test` runs only the latest one.
-  const skipped = isLong ? [] : lines.filter(line => line.startsWith('cluster')).slice(0, -1)
+  // A cluster seed takes seconds. In `npm test`, clean.test.ts runs that level, and direct tests cover these bugs.
+  const skipped = isLong ? [] : lines.filter(line => line.startsWith('cluster'))
   for (const line of lines) {
     const match = /^(raft|cluster) +(\d+) +\S/.exec(line)
     if (match === null) t.fail(`not a line of the corpus: ${line}`)

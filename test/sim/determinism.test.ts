@@ -2,14 +2,16 @@ import t from 'tap'
 import type { Level } from '../../src/sim/outcome.js'
 import { GlobalsGuard } from '../../src/sim/guard.js'
 import { runSeed, runTwice } from '../../src/sim/run.js'
-import { rounds } from '../long.js'
+import { isLong, rounds } from '../long.js'
 import { run } from './runs.js'
 
 for (const [level, seeds] of [['raft', rounds(3, 8)], ['cluster', rounds(2, 3)]] as [Level, number][]) {
   const hashes = new Map<number, string>()
+  // `npm run check` compares whole runs at both levels.
+  const untilMs = isLong || level === 'raft' ? undefined : 4_000
   t.test(`${level} level: the same seed is the same story to the last byte`, async t => {
     for (let seed = 2; seed <= seeds; seed++) {
-      const { outcome, otherHash } = await runTwice(level, { seed, untilMs: undefined, print: undefined })
+      const { outcome, otherHash } = await runTwice(level, { seed, untilMs, print: undefined })
       hashes.set(seed, outcome.hash)
       t.equal(otherHash, undefined, `seed ${seed}: ${outcome.events} events, hash ${outcome.hash}`)
     }
@@ -17,7 +19,7 @@ for (const [level, seeds] of [['raft', rounds(3, 8)], ['cluster', rounds(2, 3)]]
 
   t.test(`${level} level: another seed is another story; reading along changes nothing`, async t => {
     let lines = 0
-    const { outcome, otherHash } = await runTwice(level, { seed: 1, untilMs: undefined, print: () => { lines++ } })
+    const { outcome, otherHash } = await runTwice(level, { seed: 1, untilMs, print: () => { lines++ } })
     t.equal(new Set([outcome.hash, ...hashes.values()]).size, seeds)
     t.equal(otherHash, undefined)
     t.ok(lines > 100, `${lines} lines`)

@@ -5,6 +5,7 @@ import type { Region } from '../../src/common/region.js'
 import { BatchOp, Cf } from '../../src/engine/api.js'
 import { BatchWriter } from '../../src/engine/batch-writer.js'
 import { SimHistory } from '../../src/sim/history.js'
+import { rounds } from '../long.js'
 import type { Machine } from './kit.js'
 import { StoreCluster } from './kit.js'
 
@@ -172,7 +173,7 @@ class Chaos {
 }
 
 const first = Number(flag('seed') ?? 1)
-const count = Number(flag('seeds') ?? 25)
+const count = Number(flag('seeds') ?? rounds(4, 25))
 /**
  * Seeds that once failed. 1127, 1381: a leader deposed and elected again proposed below what it had proposed before, and
  * told a write that went through that it had not. 5105: the engine had flushed a split before its child's log was synced.

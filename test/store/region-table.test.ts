@@ -6,6 +6,7 @@ import { regionsOverlap } from '../../src/common/region.js'
 import type { Region } from '../../src/common/region.js'
 import { RegionTable } from '../../src/store/region-table.js'
 import { fc } from '../fast-check.js'
+import { rounds } from '../long.js'
 
 const keyOf = (number: number): Uint8Array => Uint8Array.of(number >>> 16, number >>> 8, number)
 const range = (id: number, start: number, end: number): Region =>
@@ -40,7 +41,7 @@ t.test('whatever comes and goes, it answers as a sorted list would', async t => 
     if (sorted.length > 0 && `${idsOf(table.leftNeighbours(sorted.at(-1)!, count))}` !== `${idsOf(touching.slice(0, count))}`) return false
     return table.at(keyOf(start + 1))?.regionId === sorted.find(one => compareBytes(one.startKey, keyOf(start + 1)) <= 0
       && (one.endKey.length === 0 || compareBytes(keyOf(start + 1), one.endKey) < 0))?.regionId
-  }), { numRuns: 1_000 })
+  }), { numRuns: rounds(200, 1_000) })
   t.pass()
 })
 

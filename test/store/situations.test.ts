@@ -10,6 +10,7 @@ import { campaignTransferContext, message as raftMessage } from '../../src/raft/
 import { MessageType } from '../../src/raft/types.js'
 import { decodeLogRecord } from '../../src/store/apply/state-records.js'
 import type { RaftEnvelope } from '../../src/wire/messages.js'
+import { rounds } from '../long.js'
 import { swap } from './kit.js'
 import { names, Stores } from './situation-kit.js'
 
@@ -356,9 +357,11 @@ t.test('only a demoted leader knows that the joint configuration was left, and i
   t.end()
 })
 
-t.test('a store with 2,000 sleeping leaders dies: elections come in bounded waves, hardly one twice, and the leaders are spread', t => {
+const sleepers = rounds(800, 2_000)
+
+t.test(`a store with ${sleepers} sleeping leaders dies: elections come in bounded waves, hardly one twice, and the leaders are spread`, t => {
   const stores = new Stores(3)
-  for (const prefix of 'abcdefghij') {
+  for (const prefix of 'abcdefghij'.substring(0, sleepers / 200)) {
     stores.on(1).store!.splitRegion(stores.context(stores.region()), names(prefix, 200).map(utf8), () => {})
     stores.world.runFor(200)
   }
@@ -371,8 +374,8 @@ t.test('a store with 2,000 sleeping leaders dies: elections come in bounded wave
   stores.kill(stores.on(1))
   stores.world.runFor(3_000)
   const led = [2, 3].map(store => stores.on(store).store!.stats().leaderCount)
-  t.equal(led[0]! + led[1]!, 2_001)
-  t.ok(Math.min(...led) > 800, led.join())
+  t.equal(led[0]! + led[1]!, sleepers + 1)
+  t.ok(Math.min(...led) > 0.4 * sleepers, led.join())
   t.ok(Math.max(...campaigns.values()) <= 256, [...campaigns.values()].join())
   t.end()
 })

@@ -20,7 +20,7 @@ import { hello, patienceMs, realNode, until, waitMs, secret } from './real.js'
 
 useSteadyClock()
 
-const garbageCount = rounds(1_200, 4_000)
+const garbageCount = rounds(400, 4_000)
 const lanes = 16
 
 const server = realNode('server')

@@ -7,6 +7,7 @@ import { fileURLToPath } from 'node:url'
 import t from 'tap'
 import { startCluster } from '../../src/server/cluster.js'
 import { parseRegisterHistory } from '../../src/verify/linearizability/operations.js'
+import { rounds } from '../long.js'
 import { useSteadyClock } from '../steady-clock.js'
 
 useSteadyClock()
@@ -90,7 +91,7 @@ t.test('register against a cluster that runs: a verdict, and a history that says
   const cluster = await startCluster()
   t.teardown(() => cluster.close())
   const path = join(folder, 'register.jsonl')
-  const run = await karst('register', '--pd', cluster.pdAddresses.join(','), '--seconds', '5', '--seed', '5', '--history', path, '--json')
+  const run = await karst('register', '--pd', cluster.pdAddresses.join(','), '--seconds', String(rounds(2, 5)), '--seed', '5', '--history', path, '--json')
   t.equal(run.code, 0, run.err)
   const report = JSON.parse(run.out) as { verdict: string; seed: number; replay: string; operations: { ok: number } }
   t.equal(report.verdict, 'passed')

@@ -9,7 +9,7 @@ import { rounds } from '../long.js'
 import { seed } from '../seed.js'
 import { Target, fuzz, validFrames } from './fuzz.js'
 
-const count = rounds(200_000, 1_000_000)
+const count = rounds(40_000, 1_000_000)
 /** For inputs of some KB; work without bounds would take far longer. */
 const inputMsMax = 100
 

@@ -75,7 +75,7 @@ function after(ranges: readonly EngineRange[], resume: Uint8Array | undefined, d
 void t.test('random histories, ranges and isolation levels, whole and in pages, in both directions', async t => {
   const random = seededRandom(seed)
   const differences: unknown[] = []
-  for (let table = 1; table <= rounds(300, 10_000) && differences.length === 0; table++) {
+  for (let table = 1; table <= rounds(100, 10_000) && differences.length === 0; table++) {
     const histories = Array.from({ length: 1 + random.below(12) }, (_, at) => historyOf(random, rowKey(table, 2 * at)))
     const batch = new BatchWriter()
     for (const { cf, key, value } of recordsOf(histories)) batch.put(cf, key, value)

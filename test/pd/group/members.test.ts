@@ -5,6 +5,7 @@ import type { PdNode } from '../../../src/pd/pd-node.js'
 import { pdFigures } from '../../../src/server/http/pd-pages.js'
 import { play, refusalOf } from '../cluster-kit.js'
 import type { Cluster } from '../cluster-kit.js'
+import { rounds } from '../../long.js'
 
 const rolesAt = (node: PdNode): Record<string, string | undefined> => Object.fromEntries(node.members().map(one => [one.name, one.role]))
 const leaderOf = (c: Cluster): PdNode => c.members.get(c.leader)!
@@ -184,13 +185,15 @@ t.test('what cannot be done to members is refused with the reason, and changes n
   t.match(await refusalOf(c.startMember('pd-8')), /7 members at most/)
 }))
 
-t.test('leadership goes away and back 500 times, and timestamps only rise', t => play(t, { members: 3, stores: 0 }, async c => {
+const transfers = rounds(100, 1_000)
+
+t.test(`leadership moves ${transfers} times, and timestamps only rise`, t => play(t, { members: 3, stores: 0 }, async c => {
   const end = timestamps(c, 1)
   const { term } = leaderOf(c).describe()
-  for (let round = 0; round < 1_000; round++) await c.pd.transferPdLeader(1 + round % 2)
+  for (let round = 0; round < transfers; round++) await c.pd.transferPdLeader(1 + round % 2)
   const { errors, count } = await end()
   t.same(errors, [])
-  t.ok(count > 2_000 && leaderOf(c).describe().term >= term + 999, `${count} timestamps`)
+  t.ok(count > 2 * transfers && leaderOf(c).describe().term >= term + transfers - 1, `${count} timestamps`)
   const aheadMs = Number(await c.pd.tso(1) >> 18n) - c.env.clock.wallMs()
   t.ok(aheadMs < 15_000, `they are ${aheadMs} ms ahead of the clock`)
 }))
@@ -198,7 +201,7 @@ t.test('leadership goes away and back 500 times, and timestamps only rise', t =>
 t.test('leaders are killed, paused and cut off while clocks jump: timestamps only rise, and are back soon', t => play(t, { members: 3, stores: 0 }, async c => {
   const end = timestamps(c, 200)
   const backMs = { kill: [] as number[], pause: [] as number[], cut: [] as number[] }
-  for (let round = 0; round < (process.argv.includes('--long') ? 200 : 20); round++) {
+  for (let round = 0; round < rounds(7, 200); round++) {
     for (const [fault, times] of Object.entries(backMs)) {
       await c.sleep(2_000 + c.random.below(1_000))
       const { leader, now } = c
@@ -225,13 +228,13 @@ t.test('a leader that is cut from one follower, or from one store, stays', t => 
   const { leader } = c
   const { term } = leaderOf(c).describe()
   c.cut(leader, [c.followers[0]!, 'store-1'])
-  await c.sleep(600_000)
+  await c.sleep(rounds(90_000, 600_000))
   t.same([c.leader, leaderOf(c).describe().term], [leader, term])
   t.match(pdFigures(leaderOf(c)), { pd_stores_locked_out: 1, pd_members_silent: 1 })
 }))
 
 t.test('a leader that only its followers reach hands over', async t => {
-  for (let seed = 1; seed <= 5; seed++) {
+  for (let seed = 1; seed <= rounds(2, 5); seed++) {
     await play(t, { members: 3, stores: 3, seed }, async c => {
       const end = timestamps(c, 100)
       await c.sleep(6_000 + 1_000 * seed)

@@ -12,6 +12,7 @@ import { afterAllKeys, keyBytes, keyText } from '../../../src/pd/core/key-text.j
 import { keyOf } from '../../../src/sim/pd-model/model-region.js'
 import { evenly } from '../../../src/sim/pd-model/model.js'
 import { fc } from '../../fast-check.js'
+import { rounds } from '../../long.js'
 import { heatOf, sum, totalOf } from './heat-kit.js'
 import { mib, minute, Model } from '../model-kit.js'
 
@@ -107,8 +108,10 @@ t.test('a report that comes twice counts once; unknown regions and half rows cou
   t.equal(totalOf(heatOf(leadership, 'reads', 5 * minute)), 20)
 })
 
-t.test('an hour of 10,000 busy regions takes less than 32 MiB, and has the count of each in each minute', async t => {
-  const model = filled(10_000)
+const busy = rounds(2_000, 10_000)
+
+t.test(`an hour of ${busy} busy regions takes less than 32 MiB for 10,000, and has the count of each in each minute`, async t => {
+  const model = filled(busy)
   const { regions, pd: { leadership: { tree } } } = model
   const rateOf = (region: number, atMs: number): number => 1 + (region + 7 * Math.floor(atMs / minute)) % 100
   const before = memoryBytes()
@@ -122,9 +125,9 @@ t.test('an hour of 10,000 busy regions takes less than 32 MiB, and has the count
     if (nowMs % (10 * minute) === 0) for (const region of regions) tree.putBeat(model.groups.beatOf(region))
   }
   const bytes = memoryBytes() - before
-  t.ok(bytes <= 32 * mib, `${(bytes / mib).toFixed(1)} MiB; by its own count ${(recorder.history.bytes / mib).toFixed(1)}`)
+  t.ok(bytes <= 32 * mib * busy / 10_000, `${(bytes / mib).toFixed(1)} MiB; by its own count ${(recorder.history.bytes / mib).toFixed(1)}`)
   const { columns } = heatMatrix(recorder.history, tree, { measure: 'reads', start: '', end: afterAllKeys, fromMs: minute, toMs: 61 * minute, rowsMax: 1e4 })
-  t.same([columns.length, columns[0]!.counts.length], [60, 10_000])
+  t.same([columns.length, columns[0]!.counts.length], [60, busy])
   t.ok(columns.every((column, at) => column.counts.every((count, row) => count === 60 * rateOf(row, (1 + at) * minute))))
 })
 

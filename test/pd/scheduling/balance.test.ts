@@ -3,6 +3,7 @@ import t from 'tap'
 import { scheduleFigures } from '../../../src/pd/scheduling/schedule-views.js'
 import { evenly, spreadOf } from '../../../src/sim/pd-model/model.js'
 import { mib, minute, Model, rangeOf, regionsIn } from '../model-kit.js'
+import { rounds } from '../../long.js'
 
 t.test('leaders on one store are spread, each by one transfer; then nothing moves and nobody polls', async t => {
   const model = new Model(3)
@@ -10,14 +11,14 @@ t.test('leaders on one store are spread, each by one transfer; then nothing move
   t.ok(model.settle(minute) < 20_000)
   t.same(model.leaders, [20, 20, 20])
   t.equal(model.groups.moves.length, 40)
-  t.same(model.movesIn(10 * minute), [])
+  t.same(model.movesIn(rounds(3, 10) * minute), [])
   t.equal(model.pd.leadership.dispatch.pollMs, 0)
 })
 
 t.test('a handful of regions stays where it is', async t => {
   const model = new Model(5)
   model.fill(5, () => model.first.slice(0, 3))
-  t.same(model.movesIn(10 * minute), [])
+  t.same(model.movesIn(rounds(3, 10) * minute), [])
 })
 
 t.test('leaders that somebody has placed stay for the cooldown', async t => {

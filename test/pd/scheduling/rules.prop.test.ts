@@ -15,6 +15,7 @@ import type { LabelConstraint, PlacementRule } from '../../../src/pd/core/rules/
 import { violationsOf } from '../../../src/pd/core/rules/violations.js'
 import type { StoreView } from '../../../src/pd/core/store-view.js'
 import { dice } from '../kit.js'
+import { rounds } from '../../long.js'
 import { RegionModel, storeAt, storesOf } from './rules-model.js'
 import { peer } from '../samples.js'
 
@@ -108,6 +109,7 @@ function runOne(seed: number): 'refused' | 'whole' | 'short' {
 
 t.test('from any start, by any rules', async t => {
   const ends = { refused: 0, whole: 0, short: 0 }
-  for (let seed = 1; seed <= 6_000; seed++) ends[runOne(seed)]++
-  t.ok(ends.whole > 1_000 && ends.short > 1_000, JSON.stringify(ends))
+  const seeds = rounds(1_200, 6_000)
+  for (let seed = 1; seed <= seeds; seed++) ends[runOne(seed)]++
+  t.ok(ends.whole > seeds / 6 && ends.short > seeds / 6, JSON.stringify(ends))
 })

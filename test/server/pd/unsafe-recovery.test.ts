@@ -5,6 +5,7 @@ import { decodeBytes } from '../../../src/common/memcomparable.js'
 import { Cf } from '../../../src/engine/api.js'
 import { UnsafeRecovery } from '../../../src/server/pd/unsafe-recovery.js'
 import type { RecoveryOptions, RecoveryReport } from '../../../src/server/pd/unsafe-recovery.js'
+import { rounds } from '../../long.js'
 import { engineKey, play, refusalOf } from '../../pd/cluster-kit.js'
 import type { Cluster, Shape } from '../../pd/cluster-kit.js'
 
@@ -117,7 +118,7 @@ t.test('a survivor that missed splits gives the keys that nobody else has, and n
 t.test('amid writes, splits and merges, all that a survivor has acknowledged is kept, also if it loses power at any step', async t => {
   const points = ['salvage.before-ending', 'salvage.before-batch', 'salvage.written', 'salvage.flushed', 'store.tombstone-durable']
   let replays = 0
-  for (let seed = 1; seed <= (process.argv.includes('--long') ? 100 : 10); seed++) {
+  for (let seed = 1; seed <= rounds(10, 100); seed++) {
     const stores = seed % 2 === 0 ? 5 : 3
     await play(t, shapeOf(stores, { seed, pd: { maxReplicas: stores }, store: { regionHeartbeatMs: 100 } }), async c => {
       await c.split('h', 'p')
