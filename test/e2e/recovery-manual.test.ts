@@ -10,6 +10,7 @@ import { storedValue } from '../../src/rawkv/codec.js'
 import { engineKeyOfText } from '../../src/verify/cluster-access.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import { read } from '../docs/markdown.js'
+import { isLong } from '../long.js'
 import { PackagedCluster } from './packaged-cluster.js'
 
 const page = read('docs/operations.md')
@@ -134,6 +135,7 @@ t.test('three PD members', async t => {
     await cluster.start('pd-2')
   })
 
+  if (!isLong) return
   await row(t, cluster, 'all PD data is lost, or is an old copy', async (t, next) => {
     await cluster.lose(...cluster.members)
     const recover = next().replace('10.0.0.11:20160', cluster.storeAddress('store-1'))
