@@ -39,7 +39,7 @@ interface RecoverOptions extends NodeOptions {
   readonly force?: true
 }
 
-/** Of this machine, not of a cluster that answers: it has the options of \`karst pd\`, not those of its neighbours. */
+/** Adds `ctl recover-pd`. It writes a local data directory, so it takes the options of `karst pd` instead of the usual `ctl` ones. */
 export function addRecoverPd(ctl: Command): void {
   const command = ctl.command('recover-pd').description('rebuild PD\'s lost data from the stores')
     .requiredOption('--stores <addresses>', 'addresses of running stores (host:port); the others are discovered from them', addressesOption)
@@ -83,7 +83,7 @@ async function recover(settings: PdSettings, tls: TlsSettings | undefined, optio
   }
 
   async function write(storage: LogStorage, { found, rebuild }: Awaited<ReturnType<typeof look>>): Promise<void> {
-    // What a store has said since counts: from now on it takes nothing of another PD.
+    // Check the second survey too. It is the authoritative one, because the stores reject any other PD from then on.
     mustBeSure(rebuild, options)
     await writeRebuiltPd(storage, env, settings.name, membersOf(settings), rebuild)
     print(settings, found, rebuild, options, true)
