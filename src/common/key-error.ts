@@ -40,6 +40,8 @@ export interface WaitForEntry {
   readonly txn: Ts
   readonly waitForTxn: Ts
   readonly key: Uint8Array
+  /** The `resource_group_tag` of a waiter that came through gRPC. TiDB puts the digest of its statement there. */
+  readonly tag?: Uint8Array | undefined
 }
 
 /**

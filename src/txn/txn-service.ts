@@ -14,7 +14,7 @@ import type { ReadAt } from '../mvcc/read.js'
 import type { RegionStore, RegionView } from '../store/api.js'
 import type { RpcHandlerContext, RpcHandlers } from '../transport/api.js'
 import type { RequestContext, Requests, RpcName, RpcResult } from '../wire/messages.js'
-import { acquirePessimisticLock } from './actions/acquire-pessimistic-lock.js'
+import { acquirePessimisticLock, conflictAfterWait } from './actions/acquire-pessimistic-lock.js'
 import type { LockedKey } from './actions/acquire-pessimistic-lock.js'
 import { checkSecondaryLocks } from './actions/check-secondary-locks.js'
 import { checkTxnStatus } from './actions/check-txn-status.js'
@@ -293,8 +293,10 @@ class TxnService {
     const answer = told<readonly LockedKey[], { readonly locked: readonly ReturnType<typeof lockedKey>[] }>(
       respond, { locked: [] }, locked => ({ locked: locked.map(lockedKey) }))
     const keys = request.keys.map(({ key }) => key)
-    this.#locks.run(request, (done, isWoken) => {
-      this.run(acquirePessimisticLock, request, keys, rpc, done, false, undefined, isWoken)
+    this.#locks.run(request, (done, waitedFor) => {
+      const mustRetry = waitedFor !== undefined && rpc.followsTikv === true && !request.allowLockWithConflict
+      const action = mustRetry ? conflictAfterWait(waitedFor) : acquirePessimisticLock
+      this.run(action, request, keys, rpc, done, false, undefined, waitedFor !== undefined)
     }, answer)
   }
 

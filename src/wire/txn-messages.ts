@@ -51,7 +51,7 @@ export interface SafeTsChange {
 export interface LockQueue {
   readonly key: Uint8Array
   readonly waiting: number
-  readonly waiters: readonly { readonly txn: Ts; readonly waitedMs: number; readonly waitForTxn?: Ts | undefined }[]
+  readonly waiters: readonly (Pick<WaitForEntry, 'txn' | 'tag'> & { readonly waitedMs: number; readonly waitForTxn?: Ts | undefined })[]
 }
 
 export interface TxnRequests {
@@ -63,7 +63,8 @@ export interface TxnRequests {
   }
   /** `waitMs`: how long it may wait in the queue of a locked key. Older stores respond at once. */
   KvPrewrite: InRegion & PrewriteRequest & { readonly waitMs?: number | undefined }
-  KvPessimisticLock: InRegion & AcquirePessimisticLockRequest & { readonly waitMs: number }
+  /** Only the gateway sets `tag`, and it is not part of the frame. */
+  KvPessimisticLock: InRegion & AcquirePessimisticLockRequest & Pick<WaitForEntry, 'tag'> & { readonly waitMs: number }
   /** Without keys: all pessimistic locks of the transaction in this region. */
   KvPessimisticRollback: InRegion & PessimisticRollbackRequest
   KvTxnHeartBeat: InRegion & TxnHeartBeatRequest

@@ -31,7 +31,7 @@ import { GrpcClient } from './grpc-client.js'
 
 /** Why no result depends on the field, and the fields for which that holds. */
 const harmless: Readonly<Record<string, string>> = {
-  'tracing, statistics and accounting': `Context.recordTimeStat Context.recordScanStat Context.taskId Context.resourceGroupTag
+  'tracing, statistics and accounting': `Context.recordTimeStat Context.recordScanStat Context.taskId
     Context.traceContext Context.requestSource Context.resourceControlContext Context.requestOrigin Context.sourceStmt Context.traceId
     Context.traceControlFlags RequestHeader.senderId RequestHeader.callerId RequestHeader.callerComponent
     BatchCommandsRequest.clientSendTimeNs CommitRequest.commitRole CommitRequest.primaryKey CommitRequest.useAsyncCommit`,

@@ -4,11 +4,12 @@ import t from 'tap'
 import { limits } from '../../src/common/limits.js'
 import type { BackupResponse } from '../../src/gateway/generated/backup.js'
 import type { ChangeDataEvent } from '../../src/gateway/generated/cdcpb.js'
-import { Op } from '../../src/gateway/generated/kvrpcpb.js'
+import { ConflictReason, Op } from '../../src/gateway/generated/kvrpcpb.js'
 import type { BatchCommandsRequest, BatchCommandsResponse } from '../../src/gateway/generated/tikvpb.js'
 import { Status } from '../../src/gateway/grpc/call.js'
 import { codecOf, methodsOf } from '../../src/gateway/grpc/proto-codec.js'
 import type { Sent } from '../../src/gateway/grpc/proto-codec.js'
+import { expiryAt, roundedDown } from '../../src/rawkv/codec.js'
 import { rounds } from '../long.js'
 import { seededRandom } from '../raft/random.js'
 import { GrpcCluster } from './grpc-cluster.js'
@@ -32,22 +33,71 @@ for (const api of [1, 2] as const) {
       forUpdateTs: ts, lockTtl: 600_000n, ...more,
     })
 
+    const tagged = (tag: string): object => ({ context: { ...context, resourceGroupTag: Buffer.from(tag) } })
+
     await t.test('lock waits are listed, and a deadlock carries the hash of the key that the victim holds', async t => {
       const [first, second] = [await grpc.timestamp(), await grpc.timestamp()]
       await Promise.all([lock(['a'], first), lock(['b'], second)])
-      const waiting = until(async () => (await lock(['b'], first)).errors.length === 0)
+      const waiting = until(async () => (await lock(['b'], first, tagged('first'))).errors.length === 0)
       let entries: unknown[] = []
       await until(async () => (entries = [...(await tikv.call('GetLockWaitInfo', { context })).entries]).length > 0)
-      t.match(entries, [{ txn: first, waitForTxn: second, key: key('b'), keyHash: fingerprints.b }])
+      t.match(entries, [{ txn: first, waitForTxn: second, key: key('b'), keyHash: fingerprints.b, resourceGroupTag: Buffer.from('first') }])
       if (api === 2) t.same((await tikv.call('GetLockWaitInfo', { context: { ...context, keyspaceId: 1 } })).entries, [], 'another keyspace')
       await until(async () => {
-        const deadlock = (await lock(['a'], second)).errors[0]?.deadlock
+        const deadlock = (await lock(['a'], second, tagged('second'))).errors[0]?.deadlock
         return deadlock !== undefined && t.match(deadlock, {
           deadlockKey: key('b'), deadlockKeyHash: fingerprints.b, waitChain: [{ keyHash: fingerprints.b }, { keyHash: fingerprints.a }],
-        })
+        }) && t.same(deadlock.waitChain.map(entry => Buffer.from(entry.resourceGroupTag).toString()), ['first', 'second'])
       })
       await tikv.call('KVPessimisticRollback', { context, keys: [key('b')], startVersion: second, forUpdateTs: second })
       await waiting
+    })
+
+    await t.test('after a rollback a waiter gets a write conflict, and the lock only with fair locking', async t => {
+      for (const wakeUpMode of [0, 1]) {
+        const name = `w${wakeUpMode}`
+        // Repeated if the wait times out, or ends, before it is seen.
+        await until(async () => {
+          const [holder, waiter] = [await grpc.timestamp(), await grpc.timestamp()]
+          const release = (ts: bigint) => tikv.call('KVPessimisticRollback', { context, keys: [key(name)], startVersion: ts, forUpdateTs: ts })
+          await lock([name], holder)
+          let isOver = false
+          const waiting = lock([name], waiter, { wakeUpMode }).finally(() => { isOver = true })
+          await until(async () => isOver || (await tikv.call('GetLockWaitInfo', { context })).entries.some(({ txn }) => txn === waiter))
+          await release(holder)
+          const { errors } = await waiting
+          if (errors[0]?.locked !== undefined) return false
+          const conflict = { startTs: waiter, conflictTs: holder, conflictCommitTs: 0n, key: key(name), reason: ConflictReason.PessimisticRetry }
+          if (wakeUpMode === 0) t.match(errors, [{ conflict }])
+          const { info } = await tikv.call('MvccGetByKey', { context, key: key(name) })
+          t.equal(info?.lock?.startTs, wakeUpMode === 0 ? undefined : waiter)
+          await release(waiter)
+          return true
+        })
+      }
+    })
+
+    if (api === 2) await t.test('a TTL counts from the start of the current second, except for karst\'s own client', async t => {
+      t.same([7_000, 7_001, 7_999].map(nowMs => [1, 2 ** 28 - 1].map(ttl => expiryAt(nowMs, roundedDown(ttl)) - ttl)).flat(), Array(6).fill(7))
+      t.equal(expiryAt(7_500, roundedDown(2 ** 31 - 1)), 7 + 2 ** 31 - 1)
+      const keys = ['put', 'batch', 'cas', 'own'].map(name => grpc.key('raw', name))
+      const raw = { context: await grpc.contextOf('raw', keys[0]!), value: keys[0]! }
+      const ttlOf = async (at: number): Promise<bigint> => (await tikv.call('RawGetKeyTTL', { ...raw, key: keys[at]! })).ttl
+      const own = grpc.cluster.client().raw
+      // Only a round that stays inside one second has an exact result. The first ones may precede the cluster feature.
+      await until(async () => {
+        await tikv.call('RawDelete', { ...raw, key: keys[2]! })
+        const startMs = Date.now()
+        await Promise.all([
+          tikv.call('RawPut', { ...raw, key: keys[0]!, ttl: 1n }), tikv.call('RawBatchPut', { ...raw, pairs: [{ key: keys[1]! }], ttls: [1n] }),
+          tikv.call('RawCompareAndSwap', { ...raw, key: keys[2]!, previousNotExist: true, ttl: 1n }), own.put('own', 'v', { ttlSeconds: 1 }),
+        ])
+        const left = await Promise.all([0, 1, 2, 3].map(ttlOf))
+        return Math.floor(startMs / 1_000) === Math.floor(Date.now() / 1_000) && left.join() === '1,1,1,2'
+      })
+      const endMs = (Math.floor(Date.now() / 1_000) + 1) * 1_000
+      await until(() => Date.now() >= endMs)
+      t.same((await tikv.call('RawBatchGet', { ...raw, keys: keys.slice(0, 3) })).pairs, [])
     })
 
     await t.test('reads and writes report execution details', async t => {
@@ -58,7 +108,12 @@ for (const api of [1, 2] as const) {
       const commit = await tikv.call('KvCommit', { context, keys, startVersion, commitVersion: version })
       const reads = [await tikv.call('KvGet', { context, key: keys[0]!, version }), await tikv.call('KvBatchGet', { context, keys, version })]
       t.same(reads.map(read => read.execDetailsV2?.scanDetailV2?.processedVersions), [1n, 2n])
-      t.ok([prewrite, commit, ...reads].every(({ execDetailsV2 }) => execDetailsV2!.timeDetailV2!.totalRpcWallTimeNs > 0n))
+      const others = await Promise.all((['KvBatchRollback', 'KVPessimisticRollback', 'KvResolveLock', 'KvTxnHeartBeat', 'KvCheckTxnStatus',
+        'KvCheckSecondaryLocks', 'KvBufferBatchGet'] as const).map(name => tikv.call(name, {
+        context, keys, startVersion, version, forUpdateTs: version, commitVersion: version, lockTs: startVersion, primaryKey: keys[0]!,
+        primaryLock: keys[0]!,
+      } as never)))
+      t.ok([prewrite, commit, ...reads, ...others].every(({ execDetailsV2 }) => execDetailsV2!.timeDetailV2!.totalRpcWallTimeNs > 0n))
     })
 
     await t.test('a request may have more keys than the store takes at a time', async t => {
@@ -87,6 +142,12 @@ for (const api of [1, 2] as const) {
     const client = new RawGrpc(t, grpc.cluster.stores[0]!.grpcAddress)
     const batch = async (bytes: Uint8Array): Promise<BatchCommandsResponse['responses']> => (await client.call(batchPath, framed(bytes)))
       .messages.flatMap(message => codecOf<BatchCommandsResponse>('tikvpb.BatchCommandsResponse').decode(message).responses)
+
+    await t.test('requested health feedback is also attached to the batch message', async t => {
+      const { messages } = await client.call(batchPath, framed(batches.encode({ requests: [{ GetHealthFeedback: {} }], requestIds: [1n] })))
+      const { healthFeedback } = codecOf<BatchCommandsResponse>('tikvpb.BatchCommandsResponse').decode(messages[0]!)
+      t.match(healthFeedback, { storeId: context.peer!.storeId, slowScore: 1 })
+    })
 
     await t.test('what is not supported gets a final error with its name', async t => {
       const final = (name: string): object => ({ regionError: { message: new RegExp(`${name} is not supported`), raftEntryTooLarge: Object } })

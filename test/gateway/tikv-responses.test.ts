@@ -125,8 +125,9 @@ for (const api of [1, 2] as const) {
     t.test('a rollback takes more keys than one batch of the store', async t => {
       const startVersion = await prewrite('e')
       const keys = [...Array.from({ length: limits.batchKeysMax }, (_, at) => txn(`e${at}`)), txn('e')]
-      t.same(await tikv.call('KVPessimisticRollback', { context, keys, startVersion, forUpdateTs: startVersion }), { errors: [] })
-      t.same(await tikv.call('KvBatchRollback', { context, keys, startVersion }), {})
+      const unlocked = await tikv.call('KVPessimisticRollback', { context, keys, startVersion, forUpdateTs: startVersion })
+      const rolledBack = await tikv.call('KvBatchRollback', { context, keys, startVersion })
+      t.same([unlocked.regionError, unlocked.errors, rolledBack.regionError, rolledBack.error], [undefined, [], undefined, undefined])
       t.ok((await tikv.call('KvGet', { context, key: txn('e'), version: await timestamp() })).notFound)
     })
 

@@ -37,10 +37,10 @@ export const keyErrors: readonly KeyError[] = [
   { kind: 'Committed', startTs, commitTs, key },
   { kind: 'AssertionFailed', startTs, key, assertion: 'NotExist', existingStartTs: startTs, existingCommitTs: commitTs },
   { kind: 'PrimaryMismatch', lock: { ...lock, secondaries: [] } },
-  { kind: 'Deadlock', startTs, lock, waitChain: [{ txn: startTs, waitForTxn: commitTs, key }] },
+  { kind: 'Deadlock', startTs, lock, waitChain: [{ txn: startTs, waitForTxn: commitTs, key, tag: key }] },
   { kind: 'Abort', reason: 'InvalidMaxTsUpdate', startTs, key, detail: 'far ahead' },
 ]
-const wait = { txn: startTs, waitForTxn: commitTs, key }
+const wait = { txn: startTs, waitForTxn: commitTs, key, tag: undefined }
 const rows = PackedRows.of([{ key, value: utf8('v') }, { key: primary, value: emptyBytes }])
 const noRows = PackedRows.of([])
 const statistics = { processedVersions: 1, processedVersionsSize: 2 ** 40, totalVersions: 9 }
@@ -112,7 +112,7 @@ export const txnResponses: { readonly [N in keyof TxnResponses]: readonly TxnRes
   KvReadIndex: [{ index: 7, blocked: [{ at: 1, errors: keyErrors }] }, { index: 0, blocked: [] }],
   ReportWaits: [{ deadlocks: [{ at: 1, chain: [wait, wait] }, { at: 3, chain: [] }] }, { deadlocks: [] }],
   ListLockWaits: [{ queues: [{ key, waiting: 12, waiters: [
-    { txn: startTs, waitedMs: 1_500.5, waitForTxn: commitTs }, { txn: commitTs, waitedMs: 0, waitForTxn: undefined },
+    { txn: startTs, waitedMs: 1_500.5, waitForTxn: commitTs, tag: key }, { txn: commitTs, waitedMs: 0, waitForTxn: undefined, tag: undefined },
   ] }] }, { queues: [] }],
   KvInspect: [{ lock: key, writes: rows, values: noRows, more: true }, { lock: undefined, writes: noRows, values: noRows, more: false }],
 }

@@ -95,6 +95,7 @@ export interface WaitForEntry {
   readonly waitForTxn: bigint
   readonly keyHash: bigint
   readonly key: Uint8Array
+  readonly resourceGroupTag: Uint8Array
   readonly waitTime: bigint
 }
 
@@ -224,6 +225,7 @@ export interface BufferBatchGetResponse {
   readonly regionError: errorpb.Error | undefined
   readonly error: KeyError | undefined
   readonly pairs: readonly KvPair[]
+  readonly execDetailsV2: ExecDetailsV2 | undefined
 }
 
 export interface ForUpdateTSConstraint {
@@ -303,6 +305,7 @@ export interface BatchRollbackRequest {
 export interface BatchRollbackResponse {
   readonly regionError: errorpb.Error | undefined
   readonly error: KeyError | undefined
+  readonly execDetailsV2: ExecDetailsV2 | undefined
 }
 
 export interface CleanupRequest {
@@ -361,6 +364,7 @@ export interface PessimisticRollbackRequest {
 export interface PessimisticRollbackResponse {
   readonly regionError: errorpb.Error | undefined
   readonly errors: readonly KeyError[]
+  readonly execDetailsV2: ExecDetailsV2 | undefined
 }
 
 export interface TxnHeartBeatRequest {
@@ -376,6 +380,7 @@ export interface TxnHeartBeatResponse {
   readonly regionError: errorpb.Error | undefined
   readonly error: KeyError | undefined
   readonly lockTtl: bigint
+  readonly execDetailsV2: ExecDetailsV2 | undefined
 }
 
 export interface CheckTxnStatusRequest {
@@ -398,6 +403,7 @@ export interface CheckTxnStatusResponse {
   readonly commitVersion: bigint
   readonly action: number
   readonly lockInfo: LockInfo | undefined
+  readonly execDetailsV2: ExecDetailsV2 | undefined
 }
 
 export interface CheckSecondaryLocksRequest {
@@ -411,6 +417,7 @@ export interface CheckSecondaryLocksResponse {
   readonly error: KeyError | undefined
   readonly locks: readonly LockInfo[]
   readonly commitTs: bigint
+  readonly execDetailsV2: ExecDetailsV2 | undefined
 }
 
 export interface ScanLockRequest {
@@ -446,6 +453,7 @@ export interface ResolveLockRequest {
 export interface ResolveLockResponse {
   readonly regionError: errorpb.Error | undefined
   readonly error: KeyError | undefined
+  readonly execDetailsV2: ExecDetailsV2 | undefined
 }
 
 export interface BroadcastTxnStatusRequest {
@@ -463,6 +471,10 @@ export interface MvccWrite {
   readonly commitTs: bigint
   readonly shortValue: Uint8Array
   readonly hasOverlappedRollback: boolean
+  readonly hasGcFence: boolean
+  readonly gcFence: bigint
+  readonly lastChangeTs: bigint
+  readonly versionsToLastChange: bigint
 }
 
 export interface MvccValue {
@@ -480,6 +492,9 @@ export interface MvccLock {
   readonly txnSize: bigint
   readonly useAsyncCommit: boolean
   readonly secondaries: readonly Uint8Array[]
+  readonly rollbackTs: readonly bigint[]
+  readonly lastChangeTs: bigint
+  readonly versionsToLastChange: bigint
 }
 
 export interface MvccInfo {

@@ -60,6 +60,7 @@ export interface BatchCommandsRequest {
 export interface BatchCommandsResponse {
   readonly responses: readonly BatchedResponse[]
   readonly requestIds: readonly bigint[]
+  readonly healthFeedback: kvrpcpb.HealthFeedback | undefined
 }
 
 export interface BatchedRequest {

@@ -63,6 +63,11 @@ const refusals = codecOf<UnsupportedResponse>('tikvpb.UnsupportedResponse')
 
 const isDeclared = (response: CommandResponse): response is Sent<BatchedResponse> => !(response instanceof Uint8Array)
 
+/** client-go updates a store's slow score from the message's own `health_feedback`, not from the response that it asked for. */
+const encodeDeclared = (all: readonly Sent<BatchedResponse>[], requestIds?: readonly bigint[]): Uint8Array => responses.encode({
+  responses: all, requestIds, healthFeedback: all.findLast(one => one.GetHealthFeedback !== undefined)?.GetHealthFeedback?.healthFeedback,
+})
+
 /** At most, for an id and for the header of all ids. */
 const varintBytes = 10
 
@@ -71,8 +76,8 @@ const varintBytes = 10
 export function encodeAnswers(answers: readonly { readonly id: CommandId; readonly response: CommandResponse }[]): Uint8Array {
   const all = answers.map(({ response }) => response)
   // Large responses are declared ones, and are not copied again.
-  if (all.every(isDeclared)) return responses.encode({ responses: all, requestIds: answers.map(({ id }) => BigInt(id)) })
-  const parts = all.map(response => isDeclared(response) ? responses.encode({ responses: [response] }) : response)
+  if (all.every(isDeclared)) return encodeDeclared(all, answers.map(({ id }) => BigInt(id)))
+  const parts = all.map(response => isDeclared(response) ? encodeDeclared([response]) : response)
   const writer = new BackwardWriter(parts.reduce((sum, part) => sum + part.length + varintBytes, varintBytes))
   for (let at = answers.length - 1; at >= 0; at--) writer.varint(answers[at]!.id)
   writer.wrap(tags.ids >>> 3, writer.bytesMax)

@@ -35,7 +35,12 @@ function finish(writer: BackwardWriter, command: number): Uint8Array {
 }
 
 export const rawWritten = finish(new BackwardWriter(itemBytes), PointCommand.RawPut)
-export const rolledBack = finish(new BackwardWriter(itemBytes), TxnCommand.BatchRollback)
+
+export function rolledBack(ns: number): Uint8Array {
+  const writer = new BackwardWriter(responseBytes)
+  details(writer, 3, ns)
+  return finish(writer, TxnCommand.BatchRollback)
+}
 
 export function rawRead(value: Uint8Array | undefined): Uint8Array {
   const writer = new BackwardWriter(itemBytes + (value?.length ?? 0))

@@ -35,9 +35,12 @@ export function keyErrorOut(error: KeyError): Sent<kvrpcpb.KeyError> {
   }
 }
 
-/** The wait that closed the circle comes last. */
-function deadlockOut({ startTs, lock, waitChain }: KeyError & { readonly kind: 'Deadlock' }): Sent<kvrpcpb.Deadlock> {
-  const last = { txn: startTs, waitForTxn: lock.lockVersion, key: lock.key }
+/** The wait that closed the circle comes last. @param tag  of its request */
+export function deadlockOut(
+  { startTs, lock, waitChain }: KeyError & { readonly kind: 'Deadlock' }, tag?: Uint8Array,
+): Sent<kvrpcpb.Deadlock> {
+  const last = { txn: startTs, waitForTxn: lock.lockVersion, key: lock.key, resourceGroupTag: tag }
+  const chain = [...waitChain.map(entry => ({ ...entry, resourceGroupTag: entry.tag })), last]
   const held = waitChain.find(entry => entry.waitForTxn === startTs)
-  return { lockTs: lock.lockVersion, lockKey: lock.key, waitChain: [...waitChain, last], ...(held && { deadlockKey: held.key }) }
+  return { lockTs: lock.lockVersion, lockKey: lock.key, waitChain: chain, ...(held && { deadlockKey: held.key }) }
 }

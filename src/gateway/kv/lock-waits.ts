@@ -5,9 +5,18 @@ import type { TikvService } from '../generated/tikvpb.js'
 import type { UnaryCalls } from '../grpc/call.js'
 import type { Sent } from '../grpc/proto-codec.js'
 import { txnCodecOf } from '../request-codec.js'
-import { keyErrorOut } from './key-errors.js'
+import { deadlockOut, keyErrorOut } from './key-errors.js'
 import { answered, checkAnswerBytes, inText } from './store-calls.js'
 import type { StoreCalls } from './store-calls.js'
+
+/** TiDB's tags have about 100 bytes. */
+const tagBytesMax = 512
+
+/** The tag that a lock wait is reported with. A longer one is dropped, because a part of it could not be decoded. */
+export const waitTagOf = (context: kvrpcpb.Context | undefined): Uint8Array | undefined => {
+  const tag = context?.resourceGroupTag
+  return tag !== undefined && tag.length > 0 && tag.length <= tagBytesMax ? Uint8Array.from(tag) : undefined
+}
 
 /** The store applies its own limits. */
 const everything = { queuesMax: 2 ** 31, waitersMax: 2 ** 31 }
@@ -19,8 +28,10 @@ async function keyHasher(codec: KeyCodec): Promise<(storedKey: Uint8Array) => bi
 }
 
 /** The errors of a pessimistic lock request. A client retries a deadlock by itself if `deadlock_key_hash` is a key of that request. */
-export async function lockErrorsOut(codec: KeyCodec, errors: readonly KeyError[]): Promise<readonly Sent<kvrpcpb.KeyError>[]> {
-  const sent = errors.map(keyErrorOut)
+export async function lockErrorsOut(
+  codec: KeyCodec, errors: readonly KeyError[], tag: Uint8Array | undefined,
+): Promise<readonly Sent<kvrpcpb.KeyError>[]> {
+  const sent = errors.map(error => error.kind === 'Deadlock' ? { deadlock: deadlockOut(error, tag) } : keyErrorOut(error))
   if (sent.every(({ deadlock }) => deadlock === undefined)) return sent
   const hashOf = await keyHasher(codec)
   return sent.map(error => error.deadlock === undefined ? error : {
@@ -38,9 +49,10 @@ export const lockWaitCommands = (calls: StoreCalls): Pick<UnaryCalls<TikvService
     const { queues } = await calls.ask('ListLockWaits', everything, caller)
     const entries = queues.filter(({ key }) => codec.contains(key)).flatMap(({ key: stored, waiters }) => {
       const [key, keyHash] = [codec.toClient(stored), hashOf(stored)]
-      return waiters.map(({ txn, waitForTxn, waitedMs }) => ({ txn, waitForTxn, key, keyHash, waitTime: BigInt(Math.round(waitedMs)) }))
+      return waiters.map(({ txn, waitForTxn, waitedMs, tag }) =>
+        ({ txn, waitForTxn, key, keyHash, resourceGroupTag: tag, waitTime: BigInt(Math.round(waitedMs)) }))
     })
-    checkAnswerBytes(entries.reduce((bytes, { key }) => bytes + key.length, 0), caller)
+    checkAnswerBytes(entries.reduce((bytes, one) => bytes + one.key.length + (one.resourceGroupTag?.length ?? 0), 0), caller)
     return { entries }
   }),
 })

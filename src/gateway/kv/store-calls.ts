@@ -44,7 +44,7 @@ export const timeoutMsOf = (askedMs: number): number => askedMs === 0 ? timeoutM
 /** No fallback to two-phase commit: not every client checks whether it happened. */
 export const rpcOf = ({ remote, arrivedAtMs, call }: Caller): RpcHandlerContext => ({
   remote, identity: call?.identity, role: 'client', nodeId: 0, features: 0n, arrivedAtMs, takesNoFallback: true, waitsForCommits: true,
-  isUnpaged: true,
+  isUnpaged: true, followsTikv: true,
 })
 
 /** Since the request arrived. */

@@ -45,7 +45,7 @@ export function storeServices(options: StoreGrpcOptions): GrpcServer {
   const { env, storeAddresses = () => Promise.resolve([]) } = options
   const calls = new StoreCalls(options)
   const whole = storeCommands(calls, options)
-  const all = { ...whole, ...withLargeBatches(whole) }
+  const all = withDetails({ ...whole, ...withLargeBatches(whole) }, calls)
   const mapped = options.bareKeys === undefined ? all : bareCommands(all, options.bareKeys)
   const running = new RunningRequests(requestBytesMax)
   const commands = bounded(checkedCommands(mapped, calls), running)
@@ -61,6 +61,20 @@ export function storeServices(options: StoreGrpcOptions): GrpcServer {
 const requestBytesMax = 256 << 20
 
 type Command = (request: unknown, caller: Caller) => Promise<WithRegionError>
+
+const detailed = [
+  'KvPrewrite', 'KvCommit', 'KvBatchRollback', 'KvPessimisticLock', 'KVPessimisticRollback', 'KvResolveLock', 'KvTxnHeartBeat',
+  'KvCheckTxnStatus', 'KvCheckSecondaryLocks', 'KvBufferBatchGet',
+] as const
+
+/** As in TiKV, these responses have execution details unless they are region errors. */
+function withDetails(commands: UnaryCalls<TikvService>, calls: StoreCalls): UnaryCalls<TikvService> {
+  const timed = (run: Command): Command => async (request, caller) => {
+    const response = await run(request, caller)
+    return response.regionError === undefined ? { ...response, execDetailsV2: calls.execDetails(caller) } : response
+  }
+  return { ...commands, ...Object.fromEntries(detailed.map(name => [name, timed(commands[name] as Command)])) }
+}
 
 /** Beyond the limit, clients are told that the store is busy, and come again. */
 export function bounded<Commands extends object>(commands: Commands, limit: RunningRequests | number): Commands {

@@ -57,7 +57,8 @@ export class TxnCommands {
       if (parsed === undefined || !this.#ports.isForThisStore(parsed)) return undefined
       if (parsed.command === TxnCommand.Prewrite) return { name: 'KvPrewrite', request: parsed.prewrite(), encode: prewritten }
       if (parsed.command === TxnCommand.BatchRollback) {
-        return parsed.keys.length === 0 ? undefined : { name: 'KvBatchRollback', request: parsed.rollback(), encode: () => rolledBack }
+        if (parsed.keys.length === 0) return undefined
+        return { name: 'KvBatchRollback', request: parsed.rollback(), encode: (_, ns) => rolledBack(ns) }
       }
       if (parsed.command === TxnCommand.Commit) {
         const request = parsed.commit()

@@ -1,6 +1,7 @@
 import type { Ts } from '../../common/ids.js'
 import { encodeBytes } from '../../common/memcomparable.js'
 import { readTs } from '../../common/ts-codec.js'
+import type { LastChange } from '../../mvcc/last-change.js'
 import { decodeLock, lockInfo } from '../../mvcc/lock.js'
 import { decodeWrite, WriteType } from '../../mvcc/write.js'
 import { Action, Op } from '../generated/kvrpcpb.js'
@@ -66,6 +67,9 @@ const writeTypes = new Map<number, number>([
   [WriteType.Put, Op.Put], [WriteType.Delete, Op.Del], [WriteType.Lock, Op.Lock], [WriteType.Rollback, Op.Rollback],
 ])
 
+const lastChangeOut = ({ ts, versions }: LastChange): Pick<kvrpcpb.MvccLock, 'lastChangeTs' | 'versionsToLastChange'> =>
+  ({ lastChangeTs: ts, versionsToLastChange: BigInt(versions) })
+
 async function inspect(
   calls: StoreCalls, { context, key }: kvrpcpb.MvccGetByKeyRequest, caller: Caller,
 ): Promise<Sent<kvrpcpb.MvccGetByKeyResponse>> {
@@ -78,11 +82,14 @@ async function inspect(
     ...(found.more && { error: `the key has more versions than one response holds (${versionsMax}, or 1 MiB): info lists the newest` }),
     info: {
       lock: lock && {
-        ...lock, type: lockOut(lockInfo(key, lock)).lockType,
+        ...lock, type: lockOut(lockInfo(key, lock)).lockType, ...lastChangeOut(lock.lastChange),
       },
       writes: found.writes.unpack().map(({ key: record, value }) => {
-        const { type, startTs, shortValue, hasOverlappedRollback } = decodeWrite(value)
-        return { type: writeTypes.get(type), startTs, commitTs: readTs(record, tsAt), shortValue, hasOverlappedRollback }
+        const { type, startTs, shortValue, hasOverlappedRollback, gcFence, lastChange } = decodeWrite(value)
+        return {
+          type: writeTypes.get(type), startTs, commitTs: readTs(record, tsAt), shortValue, hasOverlappedRollback,
+          hasGcFence: gcFence !== undefined, gcFence, ...lastChangeOut(lastChange),
+        }
       }),
       values: found.values.unpack().map(({ key: record, value }) => ({ startTs: readTs(record, tsAt), value })),
     },

@@ -8,7 +8,7 @@ import type { TikvService } from '../generated/tikvpb.js'
 import type { Caller, UnaryCalls } from '../grpc/grpc-server.js'
 import { keyErrorOut } from './key-errors.js'
 import { lockInParts } from './lock-parts.js'
-import { lockErrorsOut } from './lock-waits.js'
+import { lockErrorsOut, waitTagOf } from './lock-waits.js'
 import type { Sent } from '../grpc/proto-codec.js'
 import { refuse } from './region-errors.js'
 import { knownValue } from './request-checks.js'
@@ -39,7 +39,8 @@ function mutationsOf(mutations: readonly kvrpcpb.Mutation[], checks: Pessimistic
   if (stray !== undefined) refuse(`for_update_ts_constraints names mutation ${stray.index}, but there are only ${mutations.length}`)
   const expected = new Map(constraints.map(({ index, expectedForUpdateTs }) => [index, expectedForUpdateTs as Ts]))
   return mutations.map(({ op, key, value, assertion }, at) => ({
-    op: ops.get(op) ?? refuse(`a mutation of kind ${op} cannot be prewritten`), key, value,
+    op: ops.get(op) ?? refuse(`a mutation of kind ${op} cannot be prewritten${op >= Op.SharedLock ? ' (karst has no shared locks)' : ''}`),
+    key, value,
     assertion: knownValue('assertion', assertions, assertion),
     pessimisticAction: knownValue('pessimistic_actions', pessimisticActions, actions[at] ?? 0), expectedForUpdateTs: expected.get(at),
   }))
@@ -60,7 +61,7 @@ async function prewrite(calls: StoreCalls, request: kvrpcpb.PrewriteRequest, cal
     assertionLevel: knownValue('assertion_level', assertionLevels, request.assertionLevel), generation: 0n,
     txnSource: context?.txnSource ?? 0n,
   }, caller)
-  return { errors: errors.map(keyErrorOut), minCommitTs, onePcCommitTs, execDetailsV2: calls.execDetails(caller) }
+  return { errors: errors.map(keyErrorOut), minCommitTs, onePcCommitTs }
 }
 
 /** A wait is cut short, so that the client can look after the lock in between. */
@@ -78,21 +79,20 @@ async function lock(
   const allowLockWithConflict = knownValue('wake_up_mode', ['Normal', 'ForceLock'], request.wakeUpMode) === 'ForceLock'
   const other = mutations.find(({ op }) => op < Op.Put || op >= Op.SharedLock)
   if (other !== undefined) refuse(`a pessimistic lock of op ${other.op} is not supported: use PessimisticLock (karst has no shared locks)`)
+  const tag = waitTagOf(context)
   const { errors, locked } = await lockInParts(calls, {
     context: calls.contextOf(context), primary: request.primaryLock, startTs: request.startVersion as Ts,
     keys: mutations.map(({ key, assertion }) => ({ key, shouldNotExist: knownValue('assertion', assertions, assertion) === 'NotExist' })),
     forUpdateTs: request.forUpdateTs as Ts, minCommitTs: request.minCommitTs as Ts, lockTtl, returnValues, checkExistence,
-    lockOnlyIfExists, allowLockWithConflict, waitMs: waitMsOf(request.waitTimeout),
+    lockOnlyIfExists, allowLockWithConflict, waitMs: waitMsOf(request.waitTimeout), ...tag && { tag },
   }, caller)
   if (errors.length > 0) {
     const isFailed = allowLockWithConflict && errors[0]?.kind === 'Locked'
     const codec = calls.bareKeys !== undefined ? KeyCodec.v1 : context?.apiVersion === APIVersion.V2 ? anyKeyspace : KeyCodec.unprefixed
-    return { errors: await lockErrorsOut(codec, errors), ...(isFailed && { results: [{ type: LockResult.LockResultFailed }] }) }
+    return { errors: await lockErrorsOut(codec, errors, tag), ...(isFailed && { results: [{ type: LockResult.LockResultFailed }] }) }
   }
-  const execDetailsV2 = calls.execDetails(caller)
   if (allowLockWithConflict) {
     return {
-      execDetailsV2,
       results: locked.map(({ value, exists, lockedWithConflictTs }) => ({
         type: lockedWithConflictTs === 0n ? LockResult.LockResultNormal : LockResult.LockResultLockedWithConflict,
         value, existence: exists, lockedWithConflictTs,
@@ -100,7 +100,6 @@ async function lock(
     }
   }
   return {
-    execDetailsV2,
     ...(returnValues && { values: locked.map(({ value }) => value ?? new Uint8Array()) }),
     ...((returnValues || checkExistence) && { notFounds: locked.map(({ exists }) => !exists) }),
   }
@@ -121,7 +120,7 @@ export const writeCommands = (calls: StoreCalls): Writes => ({
     checkTxnKeys(context, keys)
     const request = { context: calls.contextOf(context), keys, startTs: startVersion as Ts, commitTs: commitVersion as Ts }
     const { errors: [error] } = await calls.ask('KvCommit', request, caller)
-    return error === undefined ? { commitVersion, execDetailsV2: calls.execDetails(caller) } : { error: keyErrorOut(error) }
+    return error === undefined ? { commitVersion } : { error: keyErrorOut(error) }
   }),
   KvBatchRollback: answered(inKeyError, async ({ context, keys, startVersion }, caller) => {
     checkTxnKeys(context, keys)

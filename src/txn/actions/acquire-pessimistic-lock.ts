@@ -1,5 +1,6 @@
+import { equalBytes } from '../../common/bytes.js'
 import type { Ts } from '../../common/ids.js'
-import type { KeyError } from '../../common/key-error.js'
+import type { KeyError, LockInfo } from '../../common/key-error.js'
 import { err, ok } from '../../common/result.js'
 import { laterTs, tsZero } from '../../common/ts-codec.js'
 import type { AcquirePessimisticLockRequest } from '../../mvcc/commands.js'
@@ -41,6 +42,22 @@ export const acquirePessimisticLock: Action<AcquirePessimisticLockRequest, reado
     return ok(locked)
   },
 }
+
+/**
+ * TiKV's rule for a waiter without fair locking: it never gets the lock, even if the holder changed nothing. Its client retries the
+ * statement with a new forUpdateTs.
+ */
+export const conflictAfterWait = ({ key, lockVersion }: LockInfo): typeof acquirePessimisticLock => ({
+  ...acquirePessimisticLock,
+  run(request, views, changes) {
+    const outcome = acquirePessimisticLock.run(request, views, changes)
+    if (!outcome.ok) return outcome
+    const { startTs, primary } = request
+    const record = views.find(view => equalBytes(view.key, key))?.newest
+    const conflictCommitTs = record?.write.startTs === lockVersion && record.commitTs !== lockVersion ? record.commitTs : tsZero
+    return err([{ kind: 'WriteConflict', startTs, conflictTs: lockVersion, conflictCommitTs, key, primary, reason: 'PessimisticRetry' }])
+  },
+})
 
 const readsKeys = (request: AcquirePessimisticLockRequest): boolean =>
   request.returnValues || request.checkExistence || request.keys.some(each => each.shouldNotExist)

@@ -68,7 +68,7 @@ const isSame = (left: Uint8Array, right: Uint8Array): boolean => compareBytes(le
 function wayBack(cameBy: ReadonlyMap<Ts, Edge | undefined>, to: Ts): readonly WaitForEntry[] {
   const way: WaitForEntry[] = []
   for (let edge = cameBy.get(to); edge !== undefined; edge = cameBy.get(edge.txn)) {
-    way.unshift({ txn: edge.txn, waitForTxn: edge.waitForTxn, key: edge.key })
+    way.unshift({ txn: edge.txn, waitForTxn: edge.waitForTxn, key: edge.key, ...edge.tag && { tag: edge.tag } })
   }
   return way
 }

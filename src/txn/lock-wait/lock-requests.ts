@@ -2,7 +2,7 @@ import { equalBytes, textKey } from '../../common/bytes.js'
 import type { Env } from '../../common/env.js'
 import type { ServerError } from '../../common/errors.js'
 import type { Ts } from '../../common/ids.js'
-import type { KeyError, WaitForEntry } from '../../common/key-error.js'
+import type { KeyError, LockInfo, WaitForEntry } from '../../common/key-error.js'
 import { Stage } from '../../common/request-trace.js'
 import { err, ok } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
@@ -47,8 +47,8 @@ export class LockRequests {
     this.#reports = reports
   }
 
-  /** @param acquire  tries once */
-  run(request: Request, acquire: (done: Done, isWoken: boolean) => void, done: Done): void {
+  /** @param acquire  tries once; after a wait it gets the lock that was waited for */
+  run(request: Request, acquire: (done: Done, waitedFor: LockInfo | undefined) => void, done: Done): void {
     const open: Open = { request, untilMs: this.#env.clock.monotonicMs() + Math.min(request.waitMs, waitMsMax), waiter: undefined }
     const names = request.keys.map(({ key }) => nameOf(request.startTs, key))
     for (const name of names) this.#open.set(name, (this.#open.get(name) ?? new Set<Open>()).add(open))
@@ -59,7 +59,8 @@ export class LockRequests {
       }
       done(result)
     }
-    const attempt = (wokenFor: Uint8Array | undefined): void => {
+    const attempt = (waitedFor: LockInfo | undefined): void => {
+      const wokenFor = waitedFor?.key
       acquire(result => {
         const [error] = result.ok && !result.value.ok ? result.value.error : []
         const isWaiting = error?.kind === 'Locked' && request.waitMs > 0 && this.#wait(open, error, attempt, answer)
@@ -68,7 +69,7 @@ export class LockRequests {
         const isSame = error?.kind === 'Locked' && wokenFor !== undefined && equalBytes(error.lock.key, wokenFor)
         if (wokenFor !== undefined && !isTaken && !isSame) this.#env.defer(() => { this.#waits.next(wokenFor) })
         if (!isWaiting) answer(result)
-      }, wokenFor !== undefined)
+      }, waitedFor)
     }
     attempt(undefined)
   }
@@ -118,25 +119,25 @@ export class LockRequests {
   }
 
   /** @returns true: the answer comes later, or was given */
-  #wait(open: Open, error: Locked, attempt: (wokenFor: Uint8Array) => void, answer: Done): boolean {
-    const { request: { startTs, context }, untilMs } = open
+  #wait(open: Open, error: Locked, attempt: (waitedFor: LockInfo) => void, answer: Done): boolean {
+    const { request: { startTs, context, tag }, untilMs } = open
     const { lock } = error
     if (this.#env.clock.monotonicMs() >= untilMs) return false
     if (this.#waits.count >= waitersMax) {
       answer(crowded)
       return true
     }
-    const wait: WaitForEntry = { txn: startTs, waitForTxn: lock.lockVersion, key: lock.key }
+    const wait: WaitForEntry = { txn: startTs, waitForTxn: lock.lockVersion, key: lock.key, ...tag && { tag } }
     const report: Report = {
       wait, onDeadlock: waitChain => {
         if (this.#waits.cancel(waiter)) answer(ok(err([{ kind: 'Deadlock', startTs, lock, waitChain }])))
       },
     }
     const waiter: Waiter = {
-      regionId: context.regionId, startTs, lock, untilMs, resume: why => {
+      regionId: context.regionId, startTs, lock, tag, untilMs, resume: why => {
         this.#reports.end(report)
         if (why === 'late') answer(ok(err([error])))
-        else attempt(lock.key)
+        else attempt(lock)
       },
     }
     context.trace?.enter(Stage.lock)

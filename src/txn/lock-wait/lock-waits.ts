@@ -9,6 +9,7 @@ export interface Waiter {
   readonly regionId: RegionId
   readonly startTs: Ts
   readonly lock: LockInfo
+  readonly tag?: Uint8Array | undefined
   readonly untilMs: number
   /** Ends the wait. `released`: the request should try again. `late`: it has timed out. */
   readonly resume: (why: 'released' | 'late') => void
@@ -110,8 +111,8 @@ export class LockWaits {
     const waitedMs = (waiter: Waiter): number => nowMs - this.#inRegions.get(waiter.regionId)!.get(waiter)!.sinceMs
     return [...this.#queues.values()].sort((left, right) => right.length - left.length).slice(0, queuesMax).map(queue => ({
       key: queue[0]!.lock.key, waiting: queue.length,
-      waiters: queue.slice(0, waitersMax)
-        .map(waiter => ({ txn: waiter.startTs, waitedMs: waitedMs(waiter), waitForTxn: waiter.lock.lockVersion })),
+      waiters: queue.slice(0, waitersMax).map(waiter =>
+        ({ txn: waiter.startTs, waitedMs: waitedMs(waiter), waitForTxn: waiter.lock.lockVersion, ...waiter.tag && { tag: waiter.tag } })),
     }))
   }
 

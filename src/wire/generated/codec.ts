@@ -2872,6 +2872,8 @@ export function writeWaitForEntry(w: FrameWriter, v: WaitForEntry): number {
   w.setBig(t + 4, v.txn)
   w.setBig(t + 12, v.waitForTxn)
   w.bytes(t + 20, v.key)
+  if (v.tag === undefined) w.absent(t, 10)
+  else w.bytes(t + 24, v.tag)
   return t
 }
 
@@ -2881,6 +2883,7 @@ export function readWaitForEntry(r: BodyReader, t: number): WaitForEntry {
     txn: r.fieldBig(t, vt, 4) as never,
     waitForTxn: r.fieldBig(t, vt, 6) as never,
     key: r.bytes(t, vt, 8),
+    tag: r.bytesOrNone(t, vt, 10),
   }
 }
 
@@ -3756,6 +3759,8 @@ export function writeLockWaiter(w: FrameWriter, v: LockQueue['waiters'][number])
   w.setF64(t + 12, v.waitedMs)
   if (v.waitForTxn === undefined) w.absent(t, 8)
   else w.setBig(t + 20, v.waitForTxn)
+  if (v.tag === undefined) w.absent(t, 10)
+  else w.bytes(t + 28, v.tag)
   return t
 }
 
@@ -3765,6 +3770,7 @@ export function readLockWaiter(r: BodyReader, t: number): LockQueue['waiters'][n
     txn: r.fieldBig(t, vt, 4) as never,
     waitedMs: r.fieldF64(t, vt, 6),
     waitForTxn: r.fieldBigOrNone(t, vt, 8) as never,
+    tag: r.bytesOrNone(t, vt, 10),
   }
 }
 

@@ -1627,11 +1627,12 @@ export const lockInfoLayout: Layout = {
 }
 
 export const waitForEntryLayout: Layout = {
-  name: 'WaitForEntry', isResponse: false, tableBytes: 24, vtable: [10, 24, 4, 12, 20],
+  name: 'WaitForEntry', isResponse: false, tableBytes: 28, vtable: [12, 28, 4, 12, 20, 24],
   fields: [
     { path: 'txn', slot: 4, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'waitForTxn', slot: 6, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'key', slot: 8, bytes: 4, kind: FieldKind.Bytes, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'tag', slot: 10, bytes: 4, kind: FieldKind.Bytes, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 
@@ -2048,11 +2049,12 @@ export const listLockWaitsRequestLayout: Layout = {
 }
 
 export const lockWaiterLayout: Layout = {
-  name: 'LockWaiter', isResponse: false, tableBytes: 28, vtable: [10, 28, 4, 12, 20],
+  name: 'LockWaiter', isResponse: false, tableBytes: 32, vtable: [12, 32, 4, 12, 20, 28],
   fields: [
     { path: 'txn', slot: 4, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'waitedMs', slot: 6, bytes: 8, kind: FieldKind.F64, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'waitForTxn', slot: 8, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'tag', slot: 10, bytes: 4, kind: FieldKind.Bytes, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 

@@ -334,8 +334,23 @@ keyArray():Uint8Array|null {
   return offset ? new Uint8Array(this.bb!.bytes().buffer, this.bb!.bytes().byteOffset + this.bb!.__vector(this.bb_pos + offset), this.bb!.__vector_len(this.bb_pos + offset)) : null;
 }
 
+tag(index: number):number|null {
+  const offset = this.bb!.__offset(this.bb_pos, 10);
+  return offset ? this.bb!.readUint8(this.bb!.__vector(this.bb_pos + offset) + index) : 0;
+}
+
+tagLength():number {
+  const offset = this.bb!.__offset(this.bb_pos, 10);
+  return offset ? this.bb!.__vector_len(this.bb_pos + offset) : 0;
+}
+
+tagArray():Uint8Array|null {
+  const offset = this.bb!.__offset(this.bb_pos, 10);
+  return offset ? new Uint8Array(this.bb!.bytes().buffer, this.bb!.bytes().byteOffset + this.bb!.__vector(this.bb_pos + offset), this.bb!.__vector_len(this.bb_pos + offset)) : null;
+}
+
 static startWaitForEntry(builder:flatbuffers.Builder) {
-  builder.startObject(3);
+  builder.startObject(4);
 }
 
 static addTxn(builder:flatbuffers.Builder, txn:bigint) {
@@ -362,16 +377,33 @@ static startKeyVector(builder:flatbuffers.Builder, numElems:number) {
   builder.startVector(1, numElems, 1);
 }
 
+static addTag(builder:flatbuffers.Builder, tagOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(3, tagOffset, 0);
+}
+
+static createTagVector(builder:flatbuffers.Builder, data:number[]|Uint8Array):flatbuffers.Offset {
+  builder.startVector(1, data.length, 1);
+  for (let i = data.length - 1; i >= 0; i--) {
+    builder.addInt8(data[i]!);
+  }
+  return builder.endVector();
+}
+
+static startTagVector(builder:flatbuffers.Builder, numElems:number) {
+  builder.startVector(1, numElems, 1);
+}
+
 static endWaitForEntry(builder:flatbuffers.Builder):flatbuffers.Offset {
   const offset = builder.endObject();
   return offset;
 }
 
-static createWaitForEntry(builder:flatbuffers.Builder, txn:bigint, waitForTxn:bigint, keyOffset:flatbuffers.Offset):flatbuffers.Offset {
+static createWaitForEntry(builder:flatbuffers.Builder, txn:bigint, waitForTxn:bigint, keyOffset:flatbuffers.Offset, tagOffset:flatbuffers.Offset):flatbuffers.Offset {
   WaitForEntry.startWaitForEntry(builder);
   WaitForEntry.addTxn(builder, txn);
   WaitForEntry.addWaitForTxn(builder, waitForTxn);
   WaitForEntry.addKey(builder, keyOffset);
+  WaitForEntry.addTag(builder, tagOffset);
   return WaitForEntry.endWaitForEntry(builder);
 }
 
@@ -4966,8 +4998,23 @@ waitForTxn():bigint|null {
   return offset ? this.bb!.readUint64(this.bb_pos + offset) : null;
 }
 
+tag(index: number):number|null {
+  const offset = this.bb!.__offset(this.bb_pos, 10);
+  return offset ? this.bb!.readUint8(this.bb!.__vector(this.bb_pos + offset) + index) : 0;
+}
+
+tagLength():number {
+  const offset = this.bb!.__offset(this.bb_pos, 10);
+  return offset ? this.bb!.__vector_len(this.bb_pos + offset) : 0;
+}
+
+tagArray():Uint8Array|null {
+  const offset = this.bb!.__offset(this.bb_pos, 10);
+  return offset ? new Uint8Array(this.bb!.bytes().buffer, this.bb!.bytes().byteOffset + this.bb!.__vector(this.bb_pos + offset), this.bb!.__vector_len(this.bb_pos + offset)) : null;
+}
+
 static startLockWaiter(builder:flatbuffers.Builder) {
-  builder.startObject(3);
+  builder.startObject(4);
 }
 
 static addTxn(builder:flatbuffers.Builder, txn:bigint) {
@@ -4982,17 +5029,34 @@ static addWaitForTxn(builder:flatbuffers.Builder, waitForTxn:bigint) {
   builder.addFieldInt64(2, waitForTxn, BigInt(0));
 }
 
+static addTag(builder:flatbuffers.Builder, tagOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(3, tagOffset, 0);
+}
+
+static createTagVector(builder:flatbuffers.Builder, data:number[]|Uint8Array):flatbuffers.Offset {
+  builder.startVector(1, data.length, 1);
+  for (let i = data.length - 1; i >= 0; i--) {
+    builder.addInt8(data[i]!);
+  }
+  return builder.endVector();
+}
+
+static startTagVector(builder:flatbuffers.Builder, numElems:number) {
+  builder.startVector(1, numElems, 1);
+}
+
 static endLockWaiter(builder:flatbuffers.Builder):flatbuffers.Offset {
   const offset = builder.endObject();
   return offset;
 }
 
-static createLockWaiter(builder:flatbuffers.Builder, txn:bigint, waitedMs:number, waitForTxn:bigint|null):flatbuffers.Offset {
+static createLockWaiter(builder:flatbuffers.Builder, txn:bigint, waitedMs:number, waitForTxn:bigint|null, tagOffset:flatbuffers.Offset):flatbuffers.Offset {
   LockWaiter.startLockWaiter(builder);
   LockWaiter.addTxn(builder, txn);
   LockWaiter.addWaitedMs(builder, waitedMs);
   if (waitForTxn !== null)
     LockWaiter.addWaitForTxn(builder, waitForTxn);
+  LockWaiter.addTag(builder, tagOffset);
   return LockWaiter.endLockWaiter(builder);
 }
 
