@@ -87,7 +87,8 @@ const handlers = recorder<RpcHandlers>({}, (name, [request, respond]) => {
   const answer = {
     rows, errors: [], commitTs: name === 'KvGet' ? [] : 0n, keysRead: 1, values: name === 'KvInspect' ? noRows : [none], writes: noRows,
     queues: [], statistics: { processedVersions: 1, processedVersionsSize: 1, totalVersions: 1 },
-    locks: [], locked: [], blocked: [], index: 1, regions: [], peers: [{ region: regionAt(none), term: 9 }],
+    locked: name === 'KvPessimisticLock' ? (request as { keys: unknown[] }).keys.map(() => ({ lockedWithConflictTs: 0n })) : [],
+    locks: [], blocked: [], index: 1, regions: [], peers: [{ region: regionAt(none), term: 9 }],
   }
   ;(respond as (result: unknown) => void)(ok(answer))
 })
