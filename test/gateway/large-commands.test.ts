@@ -1,6 +1,11 @@
 /** TiDB batches by rows, so its commands may be far larger than a page of the store. `npm run compat -- tidb limits` has the SQL. */
 import t from 'tap'
+import { limits } from '../../src/common/limits.js'
+import type { Expression } from '../../src/coprocessor/plan/expression.js'
 import { Op } from '../../src/gateway/generated/kvrpcpb.js'
+import { call, column, int, types } from '../coprocessor/evaluate.js'
+import { dagRequest, Fields } from '../coprocessor/plans/kit.js'
+import { rowKey } from '../coprocessor/tidb-rows.js'
 import { temporaryFolder } from '../engine/helpers.js'
 import { isLong } from '../long.js'
 import { useSteadyClock } from '../steady-clock.js'
@@ -41,6 +46,30 @@ await t.test('a pessimistic lock returns 20 MB of values, in order', async t => 
   const { errors, values, notFounds } = await lock(keys, own)
   t.same([errors, notFounds], [[], keys.map((_, at) => at >= 20)])
   t.same(values.map((value, at) => Buffer.alloc(at < 20 ? 1e6 : 0, at).equals(value)), keys.map(() => true))
+})
+
+await t.test('a response larger than the shared budget arrives whole', { skip: !isLong }, async t => {
+  const keys = Array.from({ length: 300 }, (_, at) => keyOf('a', at % 20))
+  const { pairs, regionError } = await tikv.call('KvBatchGet', { context, keys, version: await timestamp() })
+  t.same([regionError, pairs.length], [undefined, 300])
+  t.ok(pairs.every(({ value }, at) => Buffer.alloc(1e6, at % 20).equals(value)))
+})
+
+await t.test('a plan of 50,000 pairs runs, although it exceeds 16 MiB and has no form of a list', { skip: !isLong }, async t => {
+  const type = { ...types.int, charset: '', members: ['x'.repeat(20)] }
+  const terms = (from: number, count: number): Expression => count > 1
+    ? call('LogicalOr', type, terms(from, count >> 1), terms(from + (count >> 1), count - (count >> 1)))
+    : call('LogicalAnd', type, call('EQInt', type, column(0, type), int(from)), call('GEInt', type, column(1, type), int(from)))
+  // Row format 1: a column id, then a datum.
+  const datum = (id: number): string => `03${((1n << 63n) + BigInt(id)).toString(16)}`
+  await commit([7, 49_999, 50_000].map(id => ({ key: Buffer.from(rowKey(1, id)), value: Buffer.from(`0802${datum(id)}0804${datum(id)}`, 'hex') })))
+  const data = dagRequest([types.int, types.int], [{ step: 'filter', conditions: [terms(0, 50_000)] }], [0]).int(8, 1).finish()
+  const ranges = [{ start: rowKey(1, 0), end: rowKey(1, 60_000) }]
+  const patient = { ...context, maxExecutionDurationMs: 600_000n }
+  const response = await tikv.call('Coprocessor', { context: patient, tp: 103n, data, ranges, startTs: await timestamp() })
+  t.same([data.length > limits.frameBytesMax, response.otherError, response.regionError], [true, '', undefined])
+  const chunk = new Fields(response.data).message(3).bytes(3)[0]!
+  t.same([chunk.readUInt32LE(0), chunk.readUInt32LE(8), chunk.readUInt32LE(16)], [2, 7, 49_999])
 })
 
 await t.test('a region splits at more keys than one command of the store takes', { skip: !isLong }, async t => {
