@@ -16,7 +16,7 @@ import { groupTests } from './testing/groups.mjs'
 
 const root = join(dirname(fileURLToPath(import.meta.url)), '..')
 /** For what hangs. A machine that does much else may need ten times what an idle one does. */
-const fileMsMax = 1_200_000
+const fileMsMax = process.env.KARST_TEST_LONG === '1' ? 3_600_000 : 1_200_000
 const words = process.argv.slice(2).filter(text => !text.startsWith('--'))
 const flags = process.argv.slice(2).filter(text => text.startsWith('--'))
 

@@ -18,6 +18,7 @@ t.teardown = t.after = (run: () => unknown) => { teardowns.push(run) }
 let [startMs, startCpuMs] = [0, 0]
 for (const file of process.argv.slice(2).filter(word => !word.startsWith('--'))) {
   const before = t.counts.total
+  t.setTimeout(1_000 * Number(process.env['TAP_TIMEOUT']))
   // tap would name this folder after the whole command line.
   t.testdirName = mkdtempSync(join(tmpdir(), 'testdir-'))
   await import(pathToFileURL(file).href).catch((error: unknown) => t.test('loading the file', () => { throw error }))
