@@ -8,6 +8,8 @@ const keyBytesMax = limits.keyBytesMax + prefixBytes
 /** Range bounds are engine keys, whose encoding takes 9 bytes for every 8. */
 const boundBytesMax = Math.ceil(keyBytesMax / 8 + 1) * 9
 
+/** Of a command from a TiKV client. So many of TiDB's keys exceed one Raft entry, which is also TiKV's limit. */
+export const unpagedKeysMax = 131_072
 export const scanKeysMax = 512
 export const scanBytesMax = 1 << 20
 export const locksPageMax = 256
@@ -18,9 +20,9 @@ export const queueWaitersMax = 16
 
 const over = (limit: LimitName, actual: number, max: number): RequestError => ({ kind: 'LimitExceeded', limit, actual, max })
 
-export function checkKeys(keys: readonly Uint8Array[]): RequestError | undefined {
+export function checkKeys(keys: readonly Uint8Array[], countMax: number = limits.batchKeysMax): RequestError | undefined {
   if (keys.length === 0) return { kind: 'InvalidArgument', reason: 'the request has no keys' }
-  if (keys.length > limits.batchKeysMax) return over('batchKeysMax', keys.length, limits.batchKeysMax)
+  if (keys.length > countMax) return over('batchKeysMax', keys.length, countMax)
   for (const key of keys) {
     if (key.length === 0) return { kind: 'InvalidArgument', reason: 'a key is empty' }
     if (key.length > keyBytesMax) return over('keyBytesMax', key.length, keyBytesMax)

@@ -34,7 +34,7 @@ import { defaultLeaderLockLimits, LeaderLocks } from './leader-locks.js'
 import type { LeaderLockLimits } from './leader-locks.js'
 import { LeaderQueries } from './read/leader-queries.js'
 import type { ChannelTo } from './read/leader-queries.js'
-import { checkBounds, checkIngestKeys, checkKeys, locksPageMax, queuesPageMax, queueWaitersMax } from './limits.js'
+import { checkBounds, checkIngestKeys, checkKeys, locksPageMax, queuesPageMax, queueWaitersMax, unpagedKeysMax } from './limits.js'
 import { LockRequests } from './lock-wait/lock-requests.js'
 import { LockWaits } from './lock-wait/lock-waits.js'
 import { readWaitMsMax, ReadWaits } from './read/read-waits.js'
@@ -108,7 +108,8 @@ function handlersOf(service: TxnService): RpcHandlers {
       respond(service.safe.learn(request, storeId(rpc.nodeId)))
     },
     ReportWaits: (request, respond, rpc) => { respond(service.detector.report(request, storeId(rpc.nodeId))) },
-    ListLockWaits: ({ queuesMax, waitersMax }, respond) => {
+    ListLockWaits: ({ queuesMax, waitersMax }, respond, { isUnpaged }) => {
+      if (isUnpaged === true) return respond(ok({ queues: service.waits.queues(queuesMax, waitersMax) }))
       respond(ok({ queues: service.waits.queues(Math.min(queuesMax, queuesPageMax), Math.min(waitersMax, queueWaitersMax)) }))
     },
     KvReadIndex: (request, respond) => {
@@ -247,7 +248,7 @@ class TxnService {
     action: Action<Request, Value>, request: Request, keys: readonly Uint8Array[], rpc: RpcHandlerContext, done: Done<Value>,
     isRelief = false, adapt?: Adapt<Request>, isWoken = false,
   ): void {
-    const refusal: RequestError | undefined = checkKeys(keys)
+    const refusal: RequestError | undefined = checkKeys(keys, rpc.isUnpaged === true ? unpagedKeysMax : undefined)
     if (refusal !== undefined) return done(err(refusal))
     const { context } = request
     this.inTime(latestTsOf(action, request), done, () => {

@@ -81,7 +81,8 @@ export interface TxnRequests {
   /** Deletes [start, end) of engine keys with all versions, including raw keys. An empty end means the end of the region. */
   KvDeleteRange: InRegion & { readonly start: Uint8Array; readonly end: Uint8Array }
   KvBufferGet: InRegion & { readonly keys: readonly Uint8Array[]; readonly startTs: Ts }
-  KvInspect: InRegion & { readonly key: Uint8Array; readonly versionsMax: number }
+  /** `latestTs` is not sent: with it, the gateway in the store's process continues at older records. */
+  KvInspect: InRegion & { readonly key: Uint8Array; readonly versionsMax: number; readonly latestTs?: Ts }
   /** Finds the ranges, among the regions that a store leads, that have no lock with a start timestamp at or below `maxTs`. */
   SurveyLocks: { readonly maxTs: Ts }
   /** Between stores: the log index that a replica must have applied to serve these reads. */

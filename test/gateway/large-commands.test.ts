@@ -72,6 +72,21 @@ await t.test('a plan of 50,000 pairs runs, although it exceeds 16 MiB and has no
   t.same([chunk.readUInt32LE(0), chunk.readUInt32LE(8), chunk.readUInt32LE(16)], [2, 7, 49_999])
 })
 
+await t.test('a prewrite and a commit take more keys than those of the binary protocol', async t => {
+  const keys = Array.from({ length: limits.batchKeysMax + 1 }, (_, at) => keyOf('b', at))
+  await commit(keys.map(key => ({ key, value: key })))
+  t.same((await tikv.call('KvGet', { context, key: keys.at(-1), version: await timestamp() })).value, keys.at(-1))
+})
+
+await t.test('MvccGetByKey lists every version of a large row once', async t => {
+  const [key, sizes] = [keyOf('c', 0), [1, 700_000, 2, 700_001, 700_002, 3, 700_003, 4]]
+  for (const size of sizes) await commit([{ key, value: Buffer.alloc(size) }])
+  const { error, info } = await tikv.call('MvccGetByKey', { context, key })
+  const sizeAt = new Map(info?.values.map(({ startTs, value }) => [startTs, value.length]))
+  t.same([error, info?.values.length], ['', 4])
+  t.same(info?.writes.map(({ startTs, shortValue }) => sizeAt.get(startTs) ?? shortValue.length), sizes.toReversed())
+})
+
 await t.test('a region splits at more keys than one command of the store takes', { skip: !isLong }, async t => {
   const splitKeys = Array.from({ length: 1_030 }, (_, at) => keyOf('z', at))
   const { regions, regionError } = await tikv.call('SplitRegion', { context, splitKeys })

@@ -200,7 +200,7 @@ export class TxnReads {
     if (refusal !== undefined) return respond(err(refusal))
     const engineKey = encodeBytes(key)
     const rowsMax = Math.max(1, Math.min(asked.versionsMax, versionsMax))
-    const range = { start: versionKey(engineKey, tsMax), end: afterVersions(engineKey), rowsMax, bytesMax: scanBytesMax }
+    const range = { start: versionKey(engineKey, asked.latestTs ?? tsMax), end: afterVersions(engineKey), rowsMax, bytesMax: scanBytesMax }
     this.#store.read(context, singleKey(engineKey), viewed => {
       if (!viewed.ok) return respond(viewed)
       const { start, end } = { start: engineKey, end: afterVersions(engineKey) }

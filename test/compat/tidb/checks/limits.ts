@@ -4,7 +4,7 @@ import { createHash } from 'node:crypto'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { patienceMs } from '../../../../src/verify/waiting.js'
+import { patienceMs, waitFor } from '../../../../src/verify/waiting.js'
 import { connectSql, rows, scalar, Testbed } from '../kit.js'
 import type { Row, Sql } from '../kit.js'
 import type { Check } from '../main.js'
@@ -106,6 +106,27 @@ const cases: Record<string, (sessions: Sessions) => Promise<void>> = {
     assert.equal(await scalar(sql, 'select sum(m) from long_keys use index (n) where n > 0'), '18003000')
     const keys = upTo(6_000).map(i => `'${String(i).padEnd(3_072, 'k')}'`)
     assert.equal((await rows(sql, `select m from long_keys where k in (${keys.join()})`)).length, 6_000)
+  },
+  'a commit of 30,000 keys in one batch': async ({ sql }) => {
+    await sql.query('create table batched (id int primary key, n int); set global tidb_txn_commit_batch_size = 4000000')
+    try {
+      await sql.query(`${fill('batched', 30_000, 'i, i')}; begin; update batched set n = n + 1; commit`)
+    } finally {
+      await sql.query('set global tidb_txn_commit_batch_size = default')
+    }
+    assert.deepEqual(await rows(sql, 'select count(*), sum(n - id) from batched'), [['30000', '30000']])
+  },
+  'the lock waits of 20 sessions, and the versions of a large row': async ({ sql, connect }) => {
+    await createLarge(sql, 'hot', 10)
+    await sql.query('begin; select id from hot where id = 1 for update')
+    const sessions = await Promise.all(upTo(20).map(connect))
+    const waiting = Promise.all(sessions.map(session => session.query('begin; select id from hot where id = 1 for update; commit')))
+    await waitFor('20 lock waits', patienceMs, async () =>
+      await scalar(sql, 'select count(*) from information_schema.data_lock_waits') === '20' || undefined)
+    await Promise.all([sql.query('commit'), waiting])
+    for (const n of [1, 2, 3]) await sql.query(`update hot set n = ${n + 10} where id = 2`)
+    const info = await scalar(sql, 'select tidb_mvcc_info(tidb_encode_record_key("test", "hot", 2))')
+    assert.equal((JSON.parse(info!) as { mvcc: { info: { values: unknown[] } } }[])[0]!.mvcc.info.values.length, 4)
   },
   'a table of 4,096 columns': async ({ sql }) => {
     const columns = upTo(4_096).map(i => `c${i}`)
