@@ -31,6 +31,11 @@ await t.test('each port returns its own addresses and version', async t => {
   t.match(await http(extra, 'config/cluster-version'), /^0\./)
 })
 
+await t.test('the nested settings of a store describe the standard port, and the flat ones stay', async t => {
+  t.match(await (await fetch(`http://${store.statusAddress}/config`)).json(),
+    { 'storage.api-version': 2, storage: { 'api-version': 1, 'enable-ttl': false } })
+})
+
 await t.test('the V2 view cannot reach V1 keys', async t => {
   const { region, leader: peer } = await pd1.call('GetRegion', {})
   const context = { regionId: region!.id, regionEpoch: region!.regionEpoch, peer }

@@ -4,6 +4,7 @@ import { ApiError } from '../../common/http/api-error.js'
 import { Input } from '../../common/http/input.js'
 import { regionId } from '../../common/ids.js'
 import type { StoreId } from '../../common/ids.js'
+import type { KeyView } from '../../gateway/key-view.js'
 import type { StoreApi } from '../../store/api.js'
 import { socketLibraryStatus } from '../../transport/ws-network-library.js'
 import type { PeerInfo } from '../../wire/messages.js'
@@ -39,14 +40,20 @@ export interface StoreFace {
 const beatsMissedMax = 4
 const regionsShownMax = 1_000
 
-export function storePages(face: StoreFace, metrics: NodeMetrics): StatusPages {
+export function storePages(face: StoreFace, metrics: NodeMetrics, standardView = (): KeyView => '1'): StatusPages {
   return {
     metrics,
     status: () => storeStatus(face),
     ready: () => storeReady(face),
     live: () => [{ name: 'state', ok: face.state !== 'stopping', detail: face.state }],
-    config: headers => withSections(Object.fromEntries(Object.entries(face.config?.all() ?? {})
-      .filter(([key]) => !(isClusterConfigQuery(headers) && perNodeKeys.has(key))))),
+    config: headers => {
+      const isTidb = isClusterConfigQuery(headers)
+      const flat = Object.fromEntries(Object.entries(face.config?.all() ?? {}).filter(([key]) => !(isTidb && perNodeKeys.has(key))))
+      // TiKV's clients read the nested keys to choose their API version, and they use the standard port. TiDB merges both shapes.
+      const view = standardView()
+      const page = withSections({ ...flat, 'storage.api-version': view === '2' ? 2 : 1, 'storage.enable-ttl': view !== '1' })
+      return isTidb ? page : { ...page, ...flat }
+    },
     page: request => request.method === 'GET' ? storePage(face, request.path, request.query)
       : request.path === '/config' ? setConfig(face, request) : undefined,
   }

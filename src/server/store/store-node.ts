@@ -248,7 +248,7 @@ export class StoreNode implements StoreFace {
     metrics.add(() => assembly.metrics())
     metrics.add(() => coprocessor.metrics())
     metrics.addCoresQuota()
-    const pages = storePages(this, metrics)
+    const pages = storePages(this, metrics, () => grpc.view('standard'))
     const status = await StatusServer.listen(settings.statusAddress, pages, undefined, [], this.#tls?.acceptor, settings.adminHosts)
     this.#status = status
     this.#closers.add(() => { status.close() })
