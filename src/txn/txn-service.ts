@@ -70,7 +70,7 @@ export interface TxnPorts {
   readonly channelTo: ChannelTo
   readonly leaderLocks?: LeaderLockLimits
   /** How often followers are told up to when their data is whole. */
-  readonly advanceMs?: number
+  readonly advanceMs?: () => number
 }
 
 /** Everything about transactions in a store. */
@@ -179,7 +179,7 @@ class TxnService {
 
   constructor(ports: TxnPorts) {
     const { env, store, storeId: own, askTimestamp, findDetector, channelTo, leaderLocks } = ports
-    const { advanceMs = advanceMsDefault } = ports
+    const { advanceMs = () => advanceMsDefault } = ports
     this.#env = env
     this.#store = store
     const waits = this.waits = new LockWaits(env)

@@ -322,7 +322,7 @@ const timingFields: readonly Field[] = [
 /** The store reads these each time that it needs them, from the objects that `updateStoreSettings` changes. */
 const liveKeys = new Set([
   'server.graceful-shutdown-timeout', 'server.graceful-shutdown-quiet-time', 'storage.ttl-check-poll-interval', 'gc.check-interval',
-  'pessimistic-txn.in-memory', 'raftstore.lazy-append-interval', 'raftstore.proposals-pending-max',
+  'resolved-ts.advance-ts-interval', 'pessimistic-txn.in-memory', 'raftstore.lazy-append-interval', 'raftstore.proposals-pending-max',
   'raftstore.apply-pending-size-limit', 'storage.scheduler-pending-write-threshold', 'storage.flow-control.memtables-size-limit',
   'storage.flow-control.soft-pending-compaction-bytes-limit', 'raftstore.raft-log-gc-tick-interval', 'raftstore.raft-log-gc-count-limit',
   'raftstore.raft-log-gc-size-limit', 'raftstore.idle-flush-interval', 'coprocessor.region-split-size', 'coprocessor.region-max-size',

@@ -53,7 +53,7 @@ export interface StorePlace extends Pick<JoinOptions, 'metaOf' | 'prepare' | 'si
   readonly config: StoreConfig
   /** Absent: the default. */
   readonly leaderLocks?: LeaderLockLimits
-  readonly advanceMs?: number
+  readonly advanceMs?: () => number
   readonly slowLog?: SlowLogSettings
   /** The features that this store announces. */
   readonly features: bigint

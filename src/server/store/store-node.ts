@@ -194,7 +194,7 @@ export class StoreNode implements StoreFace {
     const keeper = this.#keeper = new IdentityKeeper(storage)
     const assembly: StoreAssembly = new StoreAssembly({
       env, secret, pdAddresses: settings.pdAddresses, config: settings.raft, leaderLocks: settings.leaderLocks,
-      advanceMs: settings.advanceMs, features: features ?? ownFeatures, keeper, engine, raftLog, checksum, signal: this.#wait.signal,
+      advanceMs: () => settings.advanceMs, features: features ?? ownFeatures, keeper, engine, raftLog, checksum, signal: this.#wait.signal,
       registerAfter: settings.registerAfter, serveAfter: settings.serveAfter, slowLog: settings.slowLog,
       metaOf: storeId => this.#meta(storeId), onJoined: () => { this.#goOn() }, onServing: () => { this.#state = 'serving' },
       prepare: async stores => {

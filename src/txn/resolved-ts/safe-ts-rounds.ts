@@ -25,7 +25,7 @@ export interface SafeTsPorts {
   /** This store's own safe timestamps. */
   readonly safe: SafeTs
   readonly channelTo: ChannelTo
-  readonly advanceMs: number
+  readonly advanceMs: () => number
 }
 
 /** The stream of updates to one store that has replicas of regions led here. */
@@ -86,7 +86,7 @@ export class SafeTsRounds implements RegionObserver {
   }
 
   #wait(): void {
-    this.#ports.env.setTimer(this.#ports.advanceMs, () => {
+    this.#ports.env.setTimer(this.#ports.advanceMs(), () => {
       this.#wait()
       if (!this.#isBusy) this.#round()
     }, true)
