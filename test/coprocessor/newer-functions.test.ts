@@ -1,12 +1,14 @@
-/** The functions that only TiDB's master branch pushes down. recorded.test.ts compares more cases with TiDB. */
+/** The functions that only TiDB's master branch pushes down. The expected values follow its source; they were not recorded. */
 import t from 'tap'
+import { signatures } from '../../src/coprocessor/functions/registry.js'
 import type { Expression } from '../../src/coprocessor/plan/expression.js'
 import { selectSession } from '../../src/coprocessor/types/context.js'
 import { MysqlType, fieldType } from '../../src/coprocessor/types/field-type.js'
-import { call, decimal, int, strictDml, text, types } from './evaluate.js'
+import { isLong } from '../long.js'
+import { call, decimal, Evaluator, int, strictDml, text, types } from './evaluate.js'
 import { PlanEvaluator } from './plans/plan-evaluator.js'
 
-const evaluator = new PlanEvaluator()
+const evaluator = isLong ? new PlanEvaluator() : new Evaluator([Object.fromEntries(signatures)])
 const berlin = { ...selectSession, timeZoneName: 'Europe/Berlin' }
 const show = (expression: Expression, session = berlin): string => evaluator.show(expression, session)
 const datetimeType = (decimals: number): typeof types.int => fieldType(MysqlType.datetime, { decimals })

@@ -8,7 +8,7 @@ import { RequestType } from '../../../src/coprocessor/tipb/request.js'
 import { selectSession } from '../../../src/coprocessor/types/context.js'
 import type { FieldType } from '../../../src/coprocessor/types/field-type.js'
 import { fc } from '../../fast-check.js'
-import { rounds } from '../../long.js'
+import { isLong, rounds } from '../../long.js'
 import { call, column, int, literal, text, types } from '../evaluate.js'
 import { ArraySource, dagRequest, environmentOf, Fields, finish, run } from './kit.js'
 import type { Row } from './kit.js'
@@ -57,7 +57,7 @@ t.test('3,000 ORed terms of different forms, and 9,000 conditions', t => {
   t.end()
 })
 
-t.test('9,000 aggregates, projected columns and sort keys', t => {
+t.test('9,000 aggregates, projected columns and sort keys', { skip: !isLong }, t => {
   const sums = upTo(9_000).map(at => op('PlusInt', a, int(at)))
   const rows = table.slice(0, 3)
   t.same(rowsOf([{ step: 'projection', expressions: sums }], rows, upTo(9_000))[2], upTo(9_000).map(at => 40 + at))
