@@ -42,7 +42,10 @@ export async function logFiles(path: string): Promise<readonly { readonly path: 
 /** A file that rotation has deleted meanwhile has no lines. */
 export async function* linesOf(paths: readonly string[]): AsyncGenerator<string> {
   for (const path of paths) {
-    const file = await open(path).catch((error: unknown) => { if (!isCode(error, 'ENOENT')) throw error })
+    const file = await open(path).catch((error: unknown) => {
+      if (isCode(error, 'ENOENT')) return undefined
+      throw error
+    })
     if (file === undefined) continue
     try {
       yield* file.readLines()

@@ -40,9 +40,13 @@ const cases: Record<string, (setting: Setting) => Promise<void>> = {
   },
   'SET CONFIG changes PD': async ({ sql, cluster }) => {
     await quiet(sql, 'set config pd `schedule.leader-schedule-limit` = 7')
-    await quiet(sql, 'set config pd `log.level` = "debug"')
-    assert.deepEqual([await valuesOf(sql, 'pd', 'schedule.leader-schedule-limit'), await valuesOf(sql, 'pd', 'log.level')], [['7'], ['debug']])
-    await waitFor('a debug line of PD', patienceMs, async () => / DEBUG /.test(cluster.tail(cluster.members[0]!, 200)) || undefined)
+    await quiet(sql, 'set config pd `log.level` = "warn"')
+    assert.deepEqual([await valuesOf(sql, 'pd', 'schedule.leader-schedule-limit'), await valuesOf(sql, 'pd', 'log.level')], [['7'], ['warn']])
+    await waitFor('a change that PD does not log', patienceMs, async () => {
+      const before = cluster.tail(cluster.members[0]!)
+      await quiet(sql, 'set config pd `schedule.leader-schedule-limit` = 8')
+      return cluster.tail(cluster.members[0]!) === before || undefined
+    })
   },
   'SET CONFIG says when a restart is needed': async ({ sql }) => {
     for (const [type, key, count] of [['tikv', 'rocksdb.write-buffer-size', 3], ['pd', 'tso-save-interval', 1]] as const) {
