@@ -69,18 +69,18 @@ export interface TxnPorts {
   readonly findDetector: FindDetector
   readonly channelTo: ChannelTo
   readonly leaderLocks?: LeaderLockLimits
-  /** How often followers are told up to when their data is whole. */
+  /** The interval at which followers get new safe timestamps. */
   readonly advanceMs?: () => number
 }
 
-/** Everything about transactions in a store. */
+/** A store's transaction service. */
 export interface Txns extends RangeReads {
   readonly handlers: RpcHandlers
-  /** Up to there the replica here answers reads without asking anybody; 0: it does not. */
+  /** The timestamp up to which the local replica serves reads without contacting the leader; 0 if there is none. */
   safeTs(region: Region): Ts
   /**
-   * @param done  true: no transaction that began at `maxTs` or before has a lock in this region, which was led here a moment ago. Asks
-   *   nobody, and wakes nobody
+   * Checks a region that this store recently led for old locks, without sending messages or waking it from hibernation.
+   * @param done  gets true if no transaction that began at or before `maxTs` has a lock there
    */
   isFree(region: Region, maxTs: Ts, done: (isFree: boolean) => void): void
   resolved(): ReturnType<SafeTsRounds['report']>
@@ -146,7 +146,7 @@ function handlersOf(service: TxnService): RpcHandlers {
   }
 }
 
-/** Key errors are an answer like any other. */
+/** Converts a command's outcome to a response. Key errors are part of a successful response. */
 const told = <Value, Fields extends object>(
   respond: (result: Result<Fields & { readonly errors: readonly KeyError[] }, ServerError>) => void, nothing: Fields,
   fields: (value: Value) => Fields,
@@ -208,7 +208,7 @@ class TxnService {
     store.observe({ before: (_event, { regionId }, term, ready) => { this.#scheduler.saveLocks(regionId, term, ready) } })
     store.observe(this.#timestamps)
     store.observe(this.detector)
-    // In this order: what is told is what is known.
+    // The order matters: the observers that publish resolved timestamps must see an event after the one that computes them.
     for (const observer of [resolved, this.rounds, this.safe, this.hub]) store.observe(observer)
     store.observe({ onFollowing: wakeAll, onSplit: regions => { wakeAll(regions.at(-1)!.regionId) } })
   }
@@ -236,7 +236,7 @@ class TxnService {
     return extras === undefined || extras.readMode === 'leader' ? this.reads : this.#replicaReads
   }
 
-  /** Goes on when PD's time is known well enough to tell whether `latest`, the latest timestamp of a request, is one of PD. */
+  /** Calls `then` once PD's time is known well enough to validate `latest`, the highest timestamp of a request. */
   inTime(latest: Ts, refuse: Refuse, then: () => void): void {
     this.#timestamps.confirm(latest, isKnown => {
       if (isKnown) then()
@@ -281,7 +281,7 @@ class TxnService {
     this.write(prewrite, request, rpc, told(respond, nothing, value => value), isCalculated ? adapt : undefined)
   }
 
-  /** "No lock and no record" proves a failure only as long as records are kept: an earlier copy of the request may have committed. */
+  /** A missing lock and record prove a failure only above the GC safe point. Below it, an earlier attempt may have committed. */
   commit(request: Requests['KvCommit'], respond: Respond<'KvCommit'>, rpc: RpcHandlerContext): void {
     this.plain(commit, request, request.keys, result => {
       const { safePoint: safeTs } = this.#store
@@ -357,7 +357,7 @@ class TxnService {
     this.#scheduler.deleteRange(request, deleted => { respond(deleted.ok ? ok({}) : deleted) })
   }
 
-  /** All locks of some transactions in a region, a page at a time. */
+  /** Runs a command on all locks of the given transactions in a region, one page at a time. */
   #everyPage(context: RequestContext, wanted: Pick<Parameters<TxnReads['locks']>[1], 'startTs' | 'forUpdateTsMax'>, respond: RespondErrors,
     each: (page: readonly LockFound[], done: Done<undefined>) => void): void {
     const next = (start: Uint8Array | undefined): void => {
@@ -391,7 +391,7 @@ const latestTsOf = <Request>({ latestTs, readTs }: Action<Request, unknown>, req
 const deadlineOf = ({ timeoutMs }: RequestContext, { arrivedAtMs }: RpcHandlerContext): number =>
   arrivedAtMs + (timeoutMs > 0 ? timeoutMs : timeoutMsDefault)
 
-/** No timestamp can be calculated that is low enough. What an earlier copy of the request has come to is still told. */
+/** Forces the fallback to two-phase commit with a maxCommitTs that is too low. The result of an earlier duplicate is still reported. */
 const inTwoPhases = <Request extends PrewriteRequest>(request: Request): Request => ({ ...request, maxCommitTs: ts(1n) })
 
 const lockedKey = ({ exists, value, lockedWithConflictTs }: LockedKey): {

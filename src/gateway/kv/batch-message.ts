@@ -68,7 +68,7 @@ const encodeDeclared = (all: readonly Sent<BatchedResponse>[], requestIds?: read
   responses: all, requestIds, healthFeedback: all.findLast(one => one.GetHealthFeedback !== undefined)?.GetHealthFeedback?.healthFeedback,
 })
 
-/** At most, for an id and for the header of all ids. */
+/** The maximum size of an id, and of the header of the id list. */
 const varintBytes = 10
 
 /** Concatenated protobuf messages parse as one, with their repeated fields joined. */

@@ -9,7 +9,7 @@ import { TxnCommand } from './txn-requests.js'
 
 /** Upper bounds of what surrounds the keys and values: for a response, and for each of its keys. */
 const [responseBytes, itemBytes] = [96, 32]
-/** Their fields in a batch. */
+/** The field number of each command in a batch. */
 const PointCommand = { Get: 1, RawGet: 13, RawPut: 15 } as const
 
 /** A kvrpcpb.ExecDetailsV2, as StoreCalls.execDetails fills it. */
@@ -49,7 +49,7 @@ export function rawRead(value: Uint8Array | undefined): Uint8Array {
   return finish(writer, PointCommand.RawGet)
 }
 
-/** Of a read of one key. */
+/** Encodes the response to a read of one key. */
 export function read({ rows: { bytes, length }, statistics }: Responses['KvGet'], ns: number): Uint8Array {
   const writer = new BackwardWriter(responseBytes + bytes.length)
   details(writer, 6, ns, statistics)

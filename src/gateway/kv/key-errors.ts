@@ -11,7 +11,7 @@ const assertions: Readonly<Record<Assertion, number>> = AssertionNumber
 
 export const lockOut = (lock: LockInfo): Sent<kvrpcpb.LockInfo> => ({ ...lock, lockType: lockTypes[lock.lockType] })
 
-/** One to one; what TiKV has only a text for gets one in which clients find the words that they look for. */
+/** Converts a key error to kvproto. Where TiKV has only a message, the text contains the words that clients match. */
 export function keyErrorOut(error: KeyError): Sent<kvrpcpb.KeyError> {
   switch (error.kind) {
     case 'Locked': return { locked: lockOut(error.lock) }

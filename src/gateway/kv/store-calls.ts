@@ -22,7 +22,7 @@ import type * as errorpb from '../generated/errorpb.js'
 export const answerBytesMax = 1 << 30
 /** The heap that one pair of a response takes beside its bytes. */
 const pairOverheadBytes = 192
-/** A client that is told ServerIsBusy sleeps for seconds: short waits are waited out here. */
+/** A client that gets ServerIsBusy sleeps for seconds, so short waits happen here instead. */
 const busyMsMax = 2_000
 /** A new leader asks PD for a timestamp first. */
 const stepMs = 5
@@ -31,11 +31,11 @@ const timeoutMsMax = 10 * 60_000
 
 export interface StoreCallsOptions {
   readonly env: Env
-  /** Of this store. */
+  /** This store's request handlers. */
   readonly handlers: RpcHandlers
   readonly storeId: () => StoreId | 0
   readonly clusterId: () => bigint
-  /** Of a cluster of API version 1. */
+  /** Set if the port serves API V1. */
   readonly bareKeys?: BareKeys | undefined
 }
 
@@ -59,7 +59,7 @@ function extrasOf(context: kvrpcpb.Context | undefined): RequestExtras | undefin
   return priority === 'normal' && readMode === 'leader' ? undefined : { ...noExtras, priority, readMode }
 }
 
-/** The requests of one store, asked from inside its process. What is refused ends the command: Refused. */
+/** Calls this store's request handlers in process. A rejected request throws Refused, which ends the command. */
 export class StoreCalls {
   readonly #options: StoreCallsOptions
 
@@ -81,7 +81,7 @@ export class StoreCalls {
   contextOf(context: kvrpcpb.Context | undefined): RequestContext {
     const { regionId, regionEpoch, peer } = context ?? {}
     this.checkCluster(context)
-    // Also where the first question is about no region.
+    // Check the store id here, because a command's first request may not be addressed to a region.
     const [asked, own] = [idOf(peer?.storeId), this.#options.storeId()]
     if (asked !== 0 && asked !== own) {
       throw new Refused({ kind: 'StoreNotMatch', requestStoreId: asked as StoreId, actualStoreId: own as StoreId })
@@ -110,7 +110,7 @@ export class StoreCalls {
     return region
   }
 
-  /** Waits while the store cannot do it for a moment. @throws Refused */
+  /** Sends a request, retrying while the store is briefly unable to serve it. @throws Refused */
   async ask<N extends RpcName>(name: N, request: Requests[N], caller: Caller): Promise<Responses[N]> {
     const rpc = rpcOf(caller)
     const busyUntilMs = this.#nowMs + busyMsMax
@@ -148,7 +148,7 @@ export class StoreCalls {
     }
   }
 
-  /** Between two pages: does the client still wait? @throws Refused */
+  /** Checks between two pages that the client's deadline has not passed. @throws Refused */
   checkTime({ timeoutMs }: RequestContext, { arrivedAtMs }: Caller): void {
     if (this.#nowMs - arrivedAtMs > timeoutMs) throw new Refused({ kind: 'DeadlineExceeded' })
   }
@@ -165,7 +165,7 @@ export function checkAnswerBytes(bytes: number, { claim }: Caller, pairs = 0): v
   }
 }
 
-// —— where an answer has its place for errors of the request itself
+// --- where each response carries a request error -----------------
 
 export interface WithRegionError { readonly regionError?: Sent<errorpb.Error> | undefined }
 
@@ -174,7 +174,7 @@ export const inKeyErrors = (reason: string): { readonly errors: readonly Sent<kv
 export const inText = (reason: string): { readonly error: string } => ({ error: reason })
 export const inRegionError = (reason: string): WithRegionError => ({ regionError: finalOut(reason) })
 
-/** Runs a command to its answer: what was refused is part of it, but for an unknown outcome, which ends the call. */
+/** Wraps a command so that a refusal becomes part of its response. An undetermined outcome fails the call instead. */
 export function answered<Request, Response, Refusal>(
   refuse: (reason: string) => Refusal, run: (request: Request, caller: Caller) => Promise<Response>,
 ): (request: Request, caller: Caller) => Promise<Response | Refusal | WithRegionError> {
@@ -188,7 +188,7 @@ export function answered<Request, Response, Refusal>(
         return { ...(error instanceof FutureTimestamp && refuse(error.abort)), regionError: regionErrorOut(refusal) }
       }
       if (refusal.kind === 'DeadlineExceeded') return { regionError: lateOut }
-      // A client takes a call that broke for what it is: the write may have happened.
+      // A client treats a failed call as undetermined: the write may have been applied.
       if (refusal.kind === 'Undetermined') throw new CallError(Status.UNAVAILABLE, `the outcome is not known: ${refusal.reason}`)
       return refuse(reasonOf(refusal))
     }

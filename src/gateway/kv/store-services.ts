@@ -40,7 +40,7 @@ export interface StoreGrpcOptions extends StoreCallsOptions {
   readonly tls?: ForwarderTls | undefined
 }
 
-/** A store as TiKV's clients know it. */
+/** The gRPC services that a store offers to TiKV's clients. */
 export function storeServices(options: StoreGrpcOptions): GrpcServer {
   const { env, storeAddresses = () => Promise.resolve([]) } = options
   const calls = new StoreCalls(options)
@@ -57,7 +57,7 @@ export function storeServices(options: StoreGrpcOptions): GrpcServer {
   return server
 }
 
-/** Of all clients together, while they are answered. */
+/** The limit on the running requests of all clients together. */
 const requestBytesMax = 256 << 20
 
 type Command = (request: unknown, caller: Caller) => Promise<WithRegionError>
@@ -76,7 +76,7 @@ function withDetails(commands: UnaryCalls<TikvService>, calls: StoreCalls): Unar
   return { ...commands, ...Object.fromEntries(detailed.map(name => [name, timed(commands[name] as Command)])) }
 }
 
-/** Beyond the limit, clients are told that the store is busy, and come again. */
+/** Beyond the limit, clients get ServerIsBusy and retry. */
 export function bounded<Commands extends object>(commands: Commands, limit: RunningRequests | number): Commands {
   const running = typeof limit === 'number' ? new RunningRequests(limit) : limit
   const crowded = { regionError: regionErrorOut({ kind: 'ServerIsBusy', reason: 'too many requests under way', backoffMs: 1_000 }) }
@@ -101,7 +101,7 @@ const storeCommands = (calls: StoreCalls, options: StoreGrpcOptions): UnaryCalls
     const regions = (await splitInParts(calls, calls.contextOf(context), keys, caller)).map(regionOut)
     return { regions, ...(regions.length === 2 && { left: regions[0], right: regions[1] }) }
   }),
-  /** Nobody counts how slow a store is. */
+  /** The store does not report its slowness here, so the score is constant. */
   GetHealthFeedback: () => Promise.resolve({
     healthFeedback: { storeId: BigInt(options.storeId()), feedbackSeqNo: BigInt(Math.floor(options.env.clock.wallMs())), slowScore: 1 },
   }),

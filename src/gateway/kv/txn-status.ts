@@ -21,7 +21,7 @@ import { checkTxnKeys, inBatches, readTsOf } from './txn-keys.js'
 type Status = Pick<UnaryCalls<TikvService>,
   'KvTxnHeartBeat' | 'KvCheckTxnStatus' | 'KvCheckSecondaryLocks' | 'KvResolveLock' | 'BroadcastTxnStatus' | 'MvccGetByKey'>
 
-/** What others may believe of a transaction, and what is done about it. */
+/** The commands that extend a transaction's TTL, check its status and resolve its locks. */
 export const statusCommands = (calls: StoreCalls): Status => ({
   KvTxnHeartBeat: answered(inKeyError, async ({ context, primaryLock, startVersion, adviseLockTtl, minCommitTs }, caller) => {
     checkTxnKeys(context, [primaryLock])

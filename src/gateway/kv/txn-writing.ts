@@ -64,7 +64,7 @@ async function prewrite(calls: StoreCalls, request: kvrpcpb.PrewriteRequest, cal
   return { errors: errors.map(keyErrorOut), minCommitTs, onePcCommitTs }
 }
 
-/** A wait is cut short, so that the client can look after the lock in between. */
+/** Lock waits are cut short, so that the client can check the lock's status between them. */
 const waitMsMax = 1_000
 const waitMsOf = (asked: bigint): number => asked < 0n ? 0 : asked === 0n || asked > waitMsMax ? waitMsMax : Number(asked)
 

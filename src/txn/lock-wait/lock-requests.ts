@@ -16,16 +16,16 @@ type Request = Requests['KvPessimisticLock']
 type Done<Value = readonly LockedKey[]> = (result: Result<Outcome<Value>, ServerError>) => void
 type Locked = KeyError & { readonly kind: 'Locked' }
 
-/** A request that is not answered yet: it waits for a lock, or is with the scheduler. */
+/** A lock request in progress: it is waiting for a lock or running in the scheduler. */
 interface Open {
   readonly request: Request
-  /** Monotonic. */
+  /** The end of its wait, on the monotonic clock. */
   untilMs: number
   waiter: Waiter | undefined
 }
 
 const waitersMax = 65_536
-/** Whoever wants to wait for longer asks again: a place among the waiters is nobody's for ever, and its client may be gone. */
+/** The longest wait of one request, because its client may be gone. A client that wants to wait longer retries. */
 const waitMsMax = 20_000
 /** A waiting prewrite or flush keeps its values in memory. */
 const writeWaitMsMax = 1_000
@@ -33,12 +33,12 @@ const crowded = err<ServerError>({ kind: 'ServerIsBusy', reason: 'too many trans
 
 const nameOf = (startTs: Ts, key: Uint8Array): string => `${startTs} ${textKey(key)}`
 
-/** Locks for statements: who meets a lock waits for it, as long as the client does, unless that would be for ever. */
+/** Runs pessimistic lock requests. A request that meets a lock waits for it until the client's timeout, or until a deadlock is found. */
 export class LockRequests {
   readonly #env: Env
   readonly #waits: LockWaits
   readonly #reports: WaitReports
-  /** By start timestamp and key. */
+  /** Indexed by start timestamp and key. */
   readonly #open = new Map<string, Set<Open>>()
 
   constructor(env: Env, waits: LockWaits, reports: WaitReports) {
@@ -64,7 +64,7 @@ export class LockRequests {
       acquire(result => {
         const [error] = result.ok && !result.value.ok ? result.value.error : []
         const isWaiting = error?.kind === 'Locked' && request.waitMs > 0 && this.#wait(open, error, attempt, answer)
-        // Others wait for the same key, and it was not taken.
+        // If this request was woken for a key and did not take it, wake the next waiter.
         const isTaken = result.ok && result.value.ok
         const isSame = error?.kind === 'Locked' && wokenFor !== undefined && equalBytes(error.lock.key, wokenFor)
         if (wokenFor !== undefined && !isTaken && !isSame) this.#env.defer(() => { this.#waits.next(wokenFor) })
@@ -103,8 +103,8 @@ export class LockRequests {
   }
 
   /**
-   * A rollback of these keys has come. Requests for them wait no more, so that none has its turn behind the rollback and takes a lock
-   * for nobody; those with the scheduler are in front of it. Who wants a lock after all asks again.
+   * Cancels a transaction's waits on keys that it is rolling back. Otherwise a request could run after the rollback and take a lock that is
+   * never released. Requests that are already in the scheduler run before the rollback. A client that still wants the lock retries.
    */
   giveUp(startTs: Ts, keys: readonly Uint8Array[]): void {
     if (this.#open.size === 0) return
@@ -118,7 +118,7 @@ export class LockRequests {
     }
   }
 
-  /** @returns true: the answer comes later, or was given */
+  /** Makes a request wait for a lock. @returns true if this method takes care of the response, now or later */
   #wait(open: Open, error: Locked, attempt: (waitedFor: LockInfo) => void, answer: Done): boolean {
     const { request: { startTs, context, tag }, untilMs } = open
     const { lock } = error
