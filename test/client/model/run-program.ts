@@ -18,6 +18,8 @@ import { runTxn } from './txn-steps.js'
 
 /** Longer than the longest interval between two heartbeats of a transaction. */
 const quietMs = 6_000
+/** How long a client avoids a store after a broken connection. */
+const avoidedMs = 500
 
 const writing = (written: readonly string[], timeoutMs: number): TxnStep => ({
   step: 'begin', options: { timeoutMs }, hasSignal: false, catches: false, end: 'commit', endFault: undefined, retry: 'nothing',
@@ -132,7 +134,8 @@ class Run implements Model {
   async audit(): Promise<void> {
     const stored = (await this.auditor.snapshot().batchGet(keys)).map(take)
     assert.deepEqual(stored, keys.map(key => this.history.at(key)), 'the stored values differ from the reported outcomes')
-    await this.cluster.pause(this.timeoutMs)
+    // A large transaction resolves its locks beyond the client's timeout, so it may still be waiting for an avoided store.
+    await this.cluster.pause(this.timeoutMs + (this.#clients.some(client => client.hasLostStore) ? avoidedMs : 0))
     for (const client of this.#clients) client.sent.length = 0
     await this.cluster.pause(quietMs)
     assert.deepEqual(this.#clients.flatMap(client => client.sent), [], 'a client without open handles still sends requests')
