@@ -84,6 +84,7 @@ async function checkBackups(t: Test, home: string, source: Cluster, { first, sec
   t.teardown(() => cli.close())
   const backup = async (...args: string[]): Promise<Record<string, unknown>> =>
     JSON.parse(await cli.mustRun(['backup', ...args, '--json'])) as Record<string, unknown>
+  t.ok(Object.keys(first.contents.tidb).length > 10 && first.contents.etcd.length > 4, 'the recording has TiDB\'s tables and etcd keys')
   t.match(await backup('verify', 'backups'), { name: second.backup, base: first.backup })
   const restores = async (what: string, name: string, wanted: Contents): Promise<void> => {
     const target = await startCluster({ stores: 1, timeoutMs: patienceMs })
