@@ -1,6 +1,7 @@
 #!/usr/bin/env node
 // Programs on the clients of others, against a cluster of this working tree:
 //   npm run compat -- client-go [--api 1|2] [--faults] [--moves] [-run REGEXP] [-seconds N]
+//   npm run compat -- client-go-suite FOLDER [REGEXP]
 //   npm run compat -- client-rust [--faults] [--moves] [NAME …]
 //   npm run compat -- go-ycsb [--faults] [--moves] [--workload a…f] [-p KEY=VALUE]
 //   npm run compat -- java | python | etcdctl
@@ -160,9 +161,10 @@ function optionsOf(given) {
 
 const [name, ...given] = process.argv.slice(2)
 if (name === 'tidb') process.exit(await (await import('../dist/test/compat/tidb/main.js')).runChecks(given))
+if (name === 'client-go-suite') process.exit(await (await import('../dist/test/compat/client-go-suite/main.js')).runSuite(given))
 const judge = judges[name]
 if (judge === undefined) {
-  fail(`npm run compat -- NAME, one of:\n${Object.entries(judges).map(([one, { about }]) => `  ${one.padEnd(16)} ${about}`).join('\n')}\n  tidb             TiDB; add help for its checks`)
+  fail(`npm run compat -- NAME, one of:\n${Object.entries(judges).map(([one, { about }]) => `  ${one.padEnd(16)} ${about}`).join('\n')}\n  client-go-suite  the integration tests of a checkout of tikv/client-go; add its folder\n  tidb             TiDB; add help for its checks`)
 }
 const options = optionsOf(given)
 const folder = mkdtempSync(join(tmpdir(), 'karst-compat-'))
