@@ -31,8 +31,9 @@ function linesOf(path) {
   let length = 0
   for (const [at, text] of readFileSync(path, 'utf8').split('\n').entries()) {
     const column = text.search(/\S/)
+    /** @type {Partial<import('node:module').SourceMapping>} */
     const entry = column < 0 || /^\s*(\/[/*]|\*|[\])}]+[;,]?$|import )/.test(text) ? {} : map.findEntry(at, column)
-    if ('originalSource' in entry && entry.generatedLine === at) {
+    if (entry.originalSource !== undefined && entry.originalLine !== undefined && entry.generatedLine === at) {
       lines.push({ line: `${relative(root, resolve(dirname(path), entry.originalSource))}:${entry.originalLine + 1}`, offset: length + column })
     }
     length += text.length + 1

@@ -96,7 +96,9 @@ export class StoreProbe {
     const [start, end] = [encodeBytes(key), encodeBytes(afterKey(key))]
     const region = leadership.tree.byKey(start)
     const maxTs = await new Promise<Ts | undefined>(resolve => {
-      leadership.tsoBatch(1, now => { resolve(now.ok ? composeTs(now.value.physicalMs, now.value.logical) : undefined) })
+      leadership.tsoBatch(1, { remote: 'dashboard', role: 'pd' }, now => {
+        resolve(now.ok ? composeTs(now.value.physicalMs, now.value.logical) : undefined)
+      })
     })
     if (region === undefined || maxTs === undefined || this.#channel === undefined) return null
     const context = { regionId: region.regionId, epoch: region.region().epoch, peerId: region.leaderId, timeoutMs: answerMsMax }

@@ -9,7 +9,7 @@ import { buffer } from 'node:stream/consumers'
 export interface Reply { readonly status: number; readonly body: string | Buffer }
 export interface Seen { readonly action: 'put' | 'get' | 'list'; readonly key: string; readonly request: IncomingMessage }
 /** May replace the usual reply. If it returns undefined, it has to handle `response` itself, or leaves the client waiting. */
-export type Fault = (seen: Seen, usual: Reply, response: ServerResponse) => Reply | undefined
+export type Fault = (seen: Seen, usual: Reply, response: ServerResponse) => Reply | void
 
 export const bucket = 'backups'
 

@@ -33,6 +33,7 @@ async function start(t: Test, isRelayed: boolean) {
         stream.write(chunk, 0)
       },
       onEnd: () => { stream.end(packFields({ result: 'done' })) }, onWritten: () => {}, onClose: () => { seen.closedStreams++ },
+      isStalledSince: () => false, finish: () => {},
     }
   }
   const listener = createServer(socket => {

@@ -69,7 +69,7 @@ t.test('PD and a store describe their host, and keep their latest log lines with
     const client = new GrpcClient<DiagnosticsService>(address!, 'diagnosticspb.Diagnostics')
     t.teardown(() => { client.close() })
     const { items } = await client.call('server_info', { tp: kind === 'pd' ? ServerInfoType.All : ServerInfoType.HardwareInfo })
-    const values = new Map(items.flatMap(({ tp, name, pairs }) => pairs.map(({ key, value }) => [`${tp} ${name} ${key}`, value] as const)))
+    const values = new Map<string, string>(items.flatMap(({ tp, name, pairs }) => pairs.map(({ key, value }) => [`${tp} ${name} ${key}`, value] as const)))
     t.equal(values.get('cpu cpu cpu-logical-cores'), String(usableCores()))
     t.equal(values.get('system sysctl kernel.ostype'), kind === 'pd' ? 'Linux' : undefined)
     for (const name of kind === 'pd' ? ['cpu cpu load1', 'memory virtual used', 'net lo rx-bytes/s'] : []) t.ok(Number(values.get(name)) >= 0, name)

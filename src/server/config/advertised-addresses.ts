@@ -32,7 +32,7 @@ export function hostsOf(values: ConfigValues): NodeHosts {
   return { advertised, statusOnly: hosts(addresses.statusOnly).filter(host => !advertised.includes(host)) }
 }
 
-function storeAddresses(values: Values): NodeHosts {
+function storeAddresses(values: ConfigValues): NodeHosts {
   const text = (name: string): string => values.text(`server.${name}`)
   const standard = values.boolean('server.enable-standard-grpc') ? text('advertise-standard-grpc-addr') || text('standard-grpc-addr') : ''
   return {

@@ -49,8 +49,8 @@ export const acquirePessimisticLock: Action<AcquirePessimisticLockRequest, reado
  */
 export const conflictAfterWait = ({ key, lockVersion }: LockInfo): typeof acquirePessimisticLock => ({
   ...acquirePessimisticLock,
-  run(request, views, changes) {
-    const outcome = acquirePessimisticLock.run(request, views, changes)
+  run(request, views, ...rest) {
+    const outcome = acquirePessimisticLock.run(request, views, ...rest)
     if (!outcome.ok) return outcome
     const { startTs, primary } = request
     const record = views.find(view => equalBytes(view.key, key))?.newest

@@ -212,7 +212,8 @@ t.test('a value is malformed on every replica', t => watch(t, {}, async (c, expe
 t.test('a certificate is about to expire, and its replacement is incomplete', async t => {
   const ca = new TestAuthority(folder(t)).create()
   const names = { admin: [], 'read-write': [], 'read-only': [] }
-  const open = (days: number): NodeTls => new NodeTls({ ...ca.issue(`for-${days}`, { days }), allowedNames: [], names }, () => {})
+  const hosts = { advertised: [], statusOnly: [] }
+  const open = (days: number): NodeTls => new NodeTls({ ...ca.issue(`for-${days}`, { days }), allowedNames: [], names, hosts }, () => {})
   const expect = (tls: NodeTls, ...alarms: readonly string[]): void => {
     for (const alarm of alarms) fired.add(alarm)
     const series = Object.entries(tls.metrics()).map(([name, value]) => ({ series: `karst_${name}`, values: `${value}x10` }))

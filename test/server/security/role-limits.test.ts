@@ -32,7 +32,7 @@ t.test('below admin, PD\'s own keys cannot be written', async t => {
   t.match(await grpc(node, pd, 'pdpb.PD/SetExternalTimestamp', { timestamp: 7n }), { code: Status.OK })
   const { raw } = writing
   for (const key of ['external-ts', 'etcd/key', 'doors/pd-1', 'karst-restore/record']) {
-    const writes = [
+    const writes: (() => Promise<unknown>)[] = [
       () => raw.put(key, '9'), () => raw.delete(key), () => raw.compareAndSwap(key, '7', '9'), () => raw.compareAndDelete(key, '7'),
       () => raw.batchPut([['a', '9'], [key, '9']]), () => raw.batchDelete([key]), () => raw.deleteRange({ prefix: key }),
     ]
@@ -72,7 +72,7 @@ t.test('a certificate cannot take all connections', async t => {
 t.test('a certificate cannot fill the table of GC barriers', { skip: !isLong }, async t => {
   const barrier = { ts: await admin.pd.tso(1), reason: 'test', ttlMs: 600_000 }
   for (let at = 0; at < 784; at++) await writing.pd.setGcBarrier({ ...barrier, owner: String(at) })
-  const refused = await grpc<pdpb.SetGCBarrierResponse>(writer, pd, 'pdpb.PD/SetGCBarrier', { barrierId: 'more', barrierTs: barrier.ts, ttlSeconds: 60n })
+  const refused = await grpc<pdpb.GCBarrierResponse>(writer, pd, 'pdpb.PD/SetGCBarrier', { barrierId: 'more', barrierTs: barrier.ts, ttlSeconds: 60n })
   t.match(refused.response.header?.error?.message, /too many GC barriers: the certificate "writer"/)
   await t.resolves(admin.pd.setGcBarrier({ ...barrier, owner: 'backup' }))
 })
