@@ -670,6 +670,8 @@ interface GcStatus {
     readonly barriers: readonly GcBarrier[];
     /** A description of what holds the safe point back, or '' if nothing does. */
     readonly heldBy: string;
+    /** How old the safe point was that an external collector requested last. Automatic GC keeps versions for at least that long. */
+    readonly requestedAgeMs?: number | undefined;
 }
 
 /** A lock as reported to a client. The fields are TiKV's (kvproto kvrpcpb.LockInfo). */
@@ -706,6 +708,8 @@ interface WaitForEntry {
     readonly txn: Ts;
     readonly waitForTxn: Ts;
     readonly key: Uint8Array;
+    /** The `resource_group_tag` of a waiter that came through gRPC. TiDB puts the digest of its statement there. */
+    readonly tag?: Uint8Array | undefined;
 }
 /**
  * Why a transactional request was rejected because of the locks or versions of its keys. Kinds and fields are TiKV's
@@ -1217,11 +1221,10 @@ interface SafeTsChange {
 interface LockQueue {
     readonly key: Uint8Array;
     readonly waiting: number;
-    readonly waiters: readonly {
-        readonly txn: Ts;
+    readonly waiters: readonly (Pick<WaitForEntry, 'txn' | 'tag'> & {
         readonly waitedMs: number;
         readonly waitForTxn?: Ts | undefined;
-    }[];
+    })[];
 }
 interface TxnRequests {
     KvGet: InRegion & {
@@ -1242,7 +1245,8 @@ interface TxnRequests {
     KvPrewrite: InRegion & PrewriteRequest & {
         readonly waitMs?: number | undefined;
     };
-    KvPessimisticLock: InRegion & AcquirePessimisticLockRequest & {
+    /** Only the gateway sets `tag`, and it is not part of the frame. */
+    KvPessimisticLock: InRegion & AcquirePessimisticLockRequest & Pick<WaitForEntry, 'tag'> & {
         readonly waitMs: number;
     };
     /** Without keys: all pessimistic locks of the transaction in this region. */
@@ -1277,9 +1281,11 @@ interface TxnRequests {
         readonly keys: readonly Uint8Array[];
         readonly startTs: Ts;
     };
+    /** `latestTs` is not sent: with it, the gateway in the store's process continues at older records. */
     KvInspect: InRegion & {
         readonly key: Uint8Array;
         readonly versionsMax: number;
+        readonly latestTs?: Ts;
     };
     /** Finds the ranges, among the regions that a store leads, that have no lock with a start timestamp at or below `maxTs`. */
     SurveyLocks: {
@@ -1459,6 +1465,9 @@ interface UpkeepRequests {
         readonly end: Uint8Array;
         readonly isPoll: boolean;
     };
+    Configure: {
+        readonly changes: string;
+    };
     GetDigest: {
         readonly regionId: RegionId;
         readonly index: LogIndex;
@@ -1481,6 +1490,10 @@ interface UpkeepResponses {
         readonly pending: number;
         readonly failed: number;
         readonly diskBytes: number;
+    };
+    Configure: {
+        readonly values: string;
+        readonly online: string;
     };
     /** state: unknown, running, done, unreadable or skipped */
     GetDigest: {
@@ -1932,6 +1945,7 @@ interface Requests extends TxnRequests, BulkRequests, MemberRequests, UpkeepRequ
     };
     RaiseSafePoint: {
         readonly safePoint: Ts;
+        readonly resetsAge?: boolean | undefined;
     };
     GetPlacement: Empty;
     /** JSON in PD's format (pd/core/rules/placement-json.ts). */
@@ -2224,6 +2238,10 @@ interface PdClient {
      * a barrier or a live transaction.
      */
     raiseSafePoint(safePoint: Ts): Promise<GcStatus>;
+    /** Forgets `requestedAgeMs`, so that automatic GC follows `gc.life-time` alone. */
+    resetGcAge(): Promise<GcStatus>;
+    /** Changes PD's settings for all members. @param changes  a JSON object of keys and values; `{}` only reads */
+    configure(changes: string): Promise<Responses['Configure']>;
     /** @returns all placement rule groups, in PD's JSON format */
     getPlacement(): Promise<string>;
     /** @param rules  JSON in PD's format: a rule, a group with all its rules, a batch operation, or a list of these */
