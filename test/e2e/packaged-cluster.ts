@@ -1,6 +1,5 @@
 /** A host as the Debian package sets it up, under a temporary root and on free ports. Nodes run the `ExecStart` lines of their units. */
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
 import type { Test } from 'tap'
 import { createClusterSecretFile } from '../../src/server/network/cluster-secret.js'
 import { loopbackPorts } from '../../src/server/network/loopback-ports.js'
