@@ -154,7 +154,8 @@ function onVoteResponse(raft: Raft, answer: Message): StepResult {
     raft.becomeFollower(raft.term, noNode)
   } else if (result === 'won' && raft.role === 'preCandidate') {
     campaign(raft, 'election')
-  } else if (result === 'won') {
+  } else if (result === 'won' && raft.tracker.votes.has(raft.id)) {
+    // The own vote shows that the term is durable. Without it a crash could let this node win the same term again, with other entries.
     startLeading(raft)
     broadcastAppend(raft)
   }

@@ -6,7 +6,7 @@ import type { NodeOptions } from './node.js'
 import { EntryType } from '../../src/raft/types.js'
 import type { Message } from '../../src/raft/types.js'
 import { encodeConfChange, encodeConfChangeV2 } from '../../src/raft/confchange/conf-change.js'
-import { entry } from '../../src/raft/message.js'
+import { entry, message } from '../../src/raft/message.js'
 import { asNode } from '../../src/raft/numbers.js'
 import { emptyBytes } from '../../src/common/bytes.js'
 import type { RaftTrace } from '../../src/raft/trace.js'
@@ -594,4 +594,15 @@ t.test('strict guard: a learner keeps quiet too, and goes on doing so as a voter
   node.ticks(7)
   node.step({ type: type.Vote, from: 3, term: 2, logTerm: 1, index: 1 })
   t.equal(node.take()[0]!.reject, false)
+})
+
+t.test('a candidate leads only once its own vote is durable, or a crash could let it lead the same term twice', async t => {
+  for (const voters of [[1, 2, 3], [1, 2, 3, 4, 5]]) {
+    const { raft } = new TestNode(1, { voters })
+    step(raft, message({ type: type.Hup, from: 1, to: 1 }))
+    for (const from of voters.slice(1)) step(raft, message({ type: type.VoteResponse, from, to: 1, term: 1 }))
+    t.same([raft.role, raft.messages.filter(sent => sent.type === type.Append)], ['candidate', []])
+    step(raft, raft.messagesAfterAppend.find(sent => sent.to === raft.id)!)
+    t.equal(raft.role, 'leader')
+  }
 })
