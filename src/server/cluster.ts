@@ -18,7 +18,7 @@ import { loopbackPorts } from './network/loopback-ports.js'
 import { PdProcess } from './pd/pd-member.js'
 import type { ClusterSecret } from '../transport/handshake.js'
 import type { TlsOptions } from '../transport/ws-network-credentials.js'
-import { untilSettled } from './settled.js'
+import { untilFeatures, untilSettled } from './settled.js'
 import { StartupError } from './process/startup-error.js'
 import { MemoryLogDisk, MemoryStoreDisk, openLogOnDisk, openStoreOnDisk } from './data/storage.js'
 import type { StoreFaults } from './store/store-faults.js'
@@ -159,7 +159,9 @@ class LocalCluster implements Cluster {
       await this.#startStores(stores)
       step = 'a region has no leader or too few replicas'
       this.#checkOpen()
-      if (stores > 0) await this.settled(timeoutMs)
+      if (stores === 0) return
+      await this.settled(timeoutMs)
+      await untilFeatures(() => this.#pd.some(({ node }) => node?.isServing === true && node.node.state.features !== 0n))
     }
     await Promise.race([run(), late]).finally(() => { clearTimeout(timer) })
   }

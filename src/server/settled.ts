@@ -3,6 +3,7 @@ import type { RegionRoute } from '../wire/messages.js'
 import { StartupError } from './process/startup-error.js'
 
 const lookMs = 20
+const featureLooksMax = 100
 
 function isSettled({ region, leader }: RegionRoute, replicas: number): boolean {
   const voters = region.peers.filter(peer => peer.role === 'voter').length
@@ -23,4 +24,12 @@ export async function untilSettled(pd: PdClient, replicas: number, timeoutMs: nu
     }
     await new Promise(resolve => { setTimeout(resolve, lookMs) })
   }
+}
+
+/**
+ * PD enables a new cluster's features at its next tick, and refuses GC barriers, merges and placement rules until then. The wait is
+ * bounded, because an absent store of an older release delays them until it is removed.
+ */
+export async function untilFeatures(areEnabled: () => boolean): Promise<void> {
+  for (let looks = 0; looks < featureLooksMax && !areEnabled(); looks++) await new Promise(resolve => { setTimeout(resolve, lookMs) })
 }
