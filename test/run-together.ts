@@ -15,18 +15,20 @@ function cpuMs(): number {
 const teardowns: (() => unknown)[] = []
 t.teardown = t.after = (run: () => unknown) => { teardowns.push(run) }
 
+const failure = (step: string) => (error: unknown) => t.test(step, () => { throw error })
+
 let [startMs, startCpuMs] = [0, 0]
 for (const file of process.argv.slice(2).filter(word => !word.startsWith('--'))) {
   const before = t.counts.total
   t.setTimeout(1_000 * Number(process.env['TAP_TIMEOUT']))
   // tap would name this folder after the whole command line.
   t.testdirName = mkdtempSync(join(tmpdir(), 'testdir-'))
-  await import(pathToFileURL(file).href).catch((error: unknown) => t.test('loading the file', () => { throw error }))
+  await import(pathToFileURL(file).href).catch(failure('loading the file'))
   // Subtests run in order, so this one waits for those of the file.
   await t.test('the end of the file', async check => {
-    for (const run of teardowns.splice(0).reverse()) await run()
     if (t.counts.total === before) check.fail('the file ran no test')
   })
+  for (const run of teardowns.splice(0).reverse()) await Promise.resolve().then(run).catch(failure('the teardown'))
   const [ms, cpu] = [performance.now(), process.platform === 'linux' ? cpuMs() : 0]
   // scripts/test.mjs reads this line.
   t.comment(`file done: ${Math.round(ms - startMs)} ms, ${cpu - startCpuMs} ms CPU`);

@@ -144,7 +144,8 @@ await t.test('the standard port shows the regions, rules and labels of its view 
   t.match((await http('regions/check/hist-size')).json, [{ count: shown.length }])
   t.equal((await idsAt('regions', extra)).length, shown.length + hidden.length)
   for (const id of hidden) {
-    for (const path of [`region/id/${id}`, `region/id/${id}/labels`, `config/rules/region/${id}`, `operators/${id}`]) {
+    t.strictSame((await http(`region/id/${id}`)).json, {}, 'as for an unknown id')
+    for (const path of [`region/id/${id}/labels`, `config/rules/region/${id}`, `operators/${id}`]) {
       t.equal((await http(path)).status, 404, path)
     }
     t.equal((await http(`region/explain/${id}`)).status, 200, 'karst\'s own route')

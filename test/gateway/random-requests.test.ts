@@ -174,9 +174,8 @@ for (let round = 0; round < rounds(1, 10); round++) {
     t.test(`API V${api}, seed ${seed + round}, stores: ${stores}`, async t => {
       const run = new Run()
       await run.start(t, api, seed + round, stores)
-      const phases = rounds(2, 6)
-      for (let phase = 1; phase <= phases && run.faults.length === 0; phase++) {
-        await run.phase(phase > phases * 2 / 3)
+      for (let phase = 1; phase <= 6 && run.faults.length === 0; phase++) {
+        await run.phase(phase >= 5)
         if (phase % 2 === 0 && run.faults.length === 0) await run.restart()
       }
       if (run.faults.length === 0) t.same(await run.readAll(), [], 'every key can still be read')

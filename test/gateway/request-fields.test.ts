@@ -266,6 +266,8 @@ t.test('a request field has an effect or is listed as harmless, and a harmless o
       if (name.includes('Coprocessor')) continue
       // These need a sequence of requests: etcd/members.test.ts and the ingest tests send them.
       if (['etcdserverpb.Watch', 'import_sstpb.ImportSST'].includes(service)) continue
+      // A node adds this service, and server/diagnostics.test.ts sends its requests.
+      if (service === 'diagnosticspb.Diagnostics') continue
       if (resolvedRequestType!.name === 'UnsupportedRequest' || ['cdcpb.ChangeData', 'backup.Backup'].includes(service)) continue
       // Only API V1 encodes raw and transactional split keys differently.
       const [address, apiVersion] = service !== 'tikvpb.Tikv' ? [pd, 2] : name === 'SplitRegion' ? [storeV1, 0] : [storeV2, 2]

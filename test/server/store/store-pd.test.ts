@@ -23,7 +23,7 @@ class World {
 
   constructor() {
     const env = {
-      clock: { monotonicMs: () => this.nowMs }, log: () => {},
+      clock: { monotonicMs: () => this.nowMs, wallMs: () => this.nowMs }, log: () => {},
       setTimer: (delayMs: number, run: () => void): Timer => {
         this.timers.push({ atMs: this.nowMs + delayMs, run })
         return { cancel: () => {} }
