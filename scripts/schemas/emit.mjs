@@ -21,7 +21,7 @@ const ownTypes = {
   ProcessLoad: "NonNullable<Responses['StoreVitals']['process']>", CoprocessorLoad: "NonNullable<Responses['StoreVitals']['coprocessor']>",
   Waterfall: 'Waterfall', StageTime: "Waterfall['stages'][number]",
   PdPosition: "NonNullable<Requests['PutStore']['position']>",
-  Traffic: "NonNullable<StoreStats['traffic']>",
+  Traffic: "NonNullable<StoreStats['traffic']>", PeerLink: "NonNullable<StoreStats['links']>[number]",
   DownPeer: "RegionBeat['downPeers'][number]", Label: '{ readonly name: string; readonly value: string }',
   RaftBatch: '{ readonly envelopes: readonly RaftEnvelope[] }', ProtocolError: '{ readonly reason: string }',
   Proof: '{ readonly proof: Uint8Array }', Cancel: 'Empty', Empty: 'Empty', EmptyResponse: 'Empty', ServerError: 'ServerError', Operator: 'ReceivedOperator',

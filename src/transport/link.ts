@@ -12,6 +12,7 @@ import { DiallerHandshake } from './handshake.js'
 import type { ClusterSecret } from './handshake.js'
 import type { LinkLog } from './link-log.js'
 import { transportLimits } from './limits.js'
+import type { PeerPath } from './peers/peer-path.js'
 
 export interface LinkOwner {
   /** Checks that the remote node is the intended one. @returns the reason if it is not */
@@ -37,6 +38,7 @@ export interface LinkParts {
   readonly secret: ClusterSecret | undefined
   /** Shared by all of the owner's connections to this address. */
   readonly log: LinkLog
+  readonly path: PeerPath
 }
 
 /** The request id of the link's own pings. Callers' ids start at 1. */
@@ -51,12 +53,14 @@ export class Link implements ConnectionHandler {
   readonly #env: Env
   readonly #owner: LinkOwner
   readonly #log: LinkLog
+  readonly #path: PeerPath
   readonly #handshake: DiallerHandshake
   readonly #connection: Connection
   readonly #reader = new FrameReader()
   readonly #decoder = new FrameDecoder()
   #state: 'dialling' | 'greeting' | 'ready' | 'down' = 'dialling'
   #timer: Timer | undefined
+  #greetedAtMs = 0
   #readyAtMs = 0
   #wasHeard = false
   #isPingLate = false
@@ -67,7 +71,8 @@ export class Link implements ConnectionHandler {
   #sentBytes = 0
   #drainedBytes = 0
 
-  constructor({ env, address, hello, secret, log }: LinkParts, owner: LinkOwner) {
+  constructor({ env, address, hello, secret, log, path }: LinkParts, owner: LinkOwner) {
+    this.#path = path
     this.#log = log
     this.#env = env
     this.#owner = owner
@@ -82,6 +87,7 @@ export class Link implements ConnectionHandler {
   /** @returns false if the connection is lost, in which case onDown follows */
   send(bytes: Uint8Array): boolean {
     this.#sentBytes += bytes.length
+    this.#path.sentBytes += bytes.length
     return this.#connection.send(bytes)
   }
 
@@ -97,6 +103,7 @@ export class Link implements ConnectionHandler {
   onOpen(): void {
     if (this.#state !== 'dialling') return
     this.#state = 'greeting'
+    this.#greetedAtMs = this.#env.clock.monotonicMs()
     const w = new FrameWriter()
     encodeHello(this.#handshake.greeting, w)
     this.#connection.send(w.view())
@@ -104,6 +111,7 @@ export class Link implements ConnectionHandler {
 
   onMessage(bytes: Uint8Array): void {
     this.#wasHeard = true
+    this.#path.receivedBytes += bytes.length
     const stranger = this.#handshake.recheck()
     if (stranger !== undefined) return this.#protocolError(stranger)
     const reader = this.#reader
@@ -128,9 +136,16 @@ export class Link implements ConnectionHandler {
       case FrameKind.Hello: return this.#onHello(frame)
       case FrameKind.ProtocolError: return this.#onProtocolError(frame)
       case FrameKind.Ping | responseBit:
-        if (frame.requestId === pingId) return undefined
+        if (frame.requestId === pingId) return this.#onPong(frame)
     }
     return this.#state === 'ready' ? this.#owner.onFrame(frame) : { kind: 'UnknownKind', frameKind: frame.kind }
+  }
+
+  #onPong(frame: FrameReader): FrameError | undefined {
+    const pong = this.#decoder.decodeResponse('Ping', frame)
+    if (!pong.ok) return pong.error
+    if (pong.value.ok) this.#path.addRtt(Math.max(0, this.#env.clock.monotonicMs() - pong.value.value.sentAtMs))
+    return undefined
   }
 
   #onHello(frame: FrameReader): FrameError | undefined {
@@ -151,6 +166,8 @@ export class Link implements ConnectionHandler {
     }
     this.#state = 'ready'
     this.#readyAtMs = this.#env.clock.monotonicMs()
+    this.#path.addRtt(this.#readyAtMs - this.#greetedAtMs)
+    this.#path.connections++
     this.#timer?.cancel()
     this.#timer = this.#env.setTimer(transportLimits.beatMs, this.#beat, true)
     this.#log.ready()
@@ -229,6 +246,7 @@ export class Link implements ConnectionHandler {
   }
 
   #end(): void {
+    if (this.#state === 'ready') this.#path.connections--
     this.#state = 'down'
     this.#timer?.cancel()
     this.#timer = undefined

@@ -7,6 +7,7 @@ import type { RaftLinks } from './api.js'
 import type { Incarnations } from './incarnations.js'
 import { Counters } from './counters.js'
 import type { ClusterSecret } from './handshake.js'
+import { PeerPaths } from './peers/peer-paths.js'
 import { RaftTarget, raftCounterNames } from './raft-target.js'
 import type { RaftTargetParts } from './raft-target.js'
 
@@ -15,6 +16,8 @@ export interface RaftLinksOptions {
   readonly hello: () => Hello
   readonly secret: ClusterSecret
   readonly bearers?: Incarnations | undefined
+  /** Shared with the node's channels to the same nodes. Default: new ones. */
+  readonly paths?: PeerPaths | undefined
   /** Called when an authenticated node reports a newer incarnation of this one. This process must then exit. */
   readonly onSuperseded?: (() => void) | undefined
   /** Called at every dial. undefined if the address is not known now. */
@@ -44,6 +47,7 @@ class Links implements RaftLinksHandle {
     const later = (tell: () => void): void => { env.defer(() => { if (!this.#isClosed) tell() }) }
     this.#parts = {
       env, hello: options.hello, secret: options.secret, bearers: options.bearers, addressOf: options.addressOf, counters: this.#counters,
+      paths: options.paths ?? new PeerPaths(),
       // Shared by all targets, and large enough that a turn's messages to one of them need no allocation.
       writer: new FrameWriter(limits.frameBytesMax, keptBytes),
       onUp: (to, theirs) => { later(() => options.onUp?.(to, theirs)) },

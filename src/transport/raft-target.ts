@@ -15,6 +15,7 @@ import { transportLimits } from './limits.js'
 import { Link } from './link.js'
 import type { LinkOwner } from './link.js'
 import { LinkLog } from './link-log.js'
+import type { PeerPaths } from './peers/peer-paths.js'
 
 export interface RaftTargetParts {
   readonly env: Env
@@ -23,6 +24,7 @@ export interface RaftTargetParts {
   readonly bearers: Incarnations | undefined
   readonly addressOf: (to: StoreId) => string | undefined
   readonly counters: Counters
+  readonly paths: PeerPaths
   /** Shared by all targets. It is empty between frames. */
   readonly writer: FrameWriter
   readonly onUp: (to: StoreId, theirs: Hello) => void
@@ -186,8 +188,8 @@ export class RaftTarget implements LinkOwner {
       this.#backoff.onDown(0)
       return
     }
-    const { hello, secret } = this.#parts
-    this.#link = new Link({ env: this.#env, address, hello, secret, log: this.#logOf(address) }, this)
+    const { hello, secret, paths } = this.#parts
+    this.#link = new Link({ env: this.#env, address, hello, secret, log: this.#logOf(address), path: paths.to(this.to) }, this)
   }
 
   /** The store's address may have changed. */

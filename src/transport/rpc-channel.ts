@@ -13,6 +13,7 @@ import { transportLimits } from './limits.js'
 import { Link } from './link.js'
 import type { LinkOwner } from './link.js'
 import { LinkLog } from './link-log.js'
+import { PeerPath } from './peers/peer-path.js'
 
 export interface ChannelOptions {
   readonly env: Env
@@ -23,6 +24,8 @@ export interface ChannelOptions {
   readonly secret?: ClusterSecret | undefined
   /** Share one among the channels that use the same signals. Default: a new one. */
   readonly aborts?: AbortWatch | undefined
+  /** Shared by a node's connections to one other node. Default: a new one. */
+  readonly path?: PeerPath | undefined
 }
 
 /** Creates a channel. It connects on the first call. */
@@ -61,6 +64,7 @@ class Channel implements RpcChannel, LinkOwner {
   readonly #writer = new FrameWriter()
   readonly #decoder = new FrameDecoder()
   readonly #log: LinkLog
+  readonly #path: PeerPath
   #link: Link | undefined
   #dialTimer: Timer | undefined
   /** The pending calls, in order. Those without a `frame` are sent or in the writer. */
@@ -82,6 +86,7 @@ class Channel implements RpcChannel, LinkOwner {
     this.#secret = options.secret
     this.#backoff = new Backoff(options.env)
     this.#log = new LinkLog(options.env, options.address)
+    this.#path = options.path ?? new PeerPath()
     this.#aborts = options.aborts ?? new AbortWatch()
   }
 
@@ -221,7 +226,8 @@ class Channel implements RpcChannel, LinkOwner {
   }
 
   #dial(): void {
-    this.#link = new Link({ env: this.#env, address: this.address, hello: this.#hello, secret: this.#secret, log: this.#log }, this)
+    const parts = { env: this.#env, address: this.address, hello: this.#hello, secret: this.#secret, log: this.#log, path: this.#path }
+    this.#link = new Link(parts, this)
   }
 
   #scheduleFlush(): void {

@@ -72,6 +72,19 @@ export interface HoldingLock {
   readonly startTs: Ts
 }
 
+/** What a store has measured on the connections that it dialled to another store. Bytes count from the start of its process. */
+export interface PeerLink {
+  readonly storeId: StoreId
+  /** The lowest of the latest samples. 0: not measured yet. */
+  readonly rttMs: number
+  /** After compression. */
+  readonly sentBytes: number
+  readonly receivedBytes: number
+  /** How many more bytes would have been sent without compression. */
+  readonly savedBytes: number
+  readonly isConnected: boolean
+}
+
 export interface StoreStats {
   readonly storeId: StoreId
   readonly capacityBytes: number
@@ -101,6 +114,7 @@ export interface StoreStats {
   readonly traffic?: Traffic | undefined
   /** It has a lock or a commit record in the V1 key view. */
   readonly hasV1Transactions?: boolean
+  readonly links?: readonly PeerLink[] | undefined
 }
 
 export interface RegionBeat {

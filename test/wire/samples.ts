@@ -115,6 +115,7 @@ const stats = {
   regionHeartbeatMs: 10_000, regionSplitBytes: 2 ** 28, regionSplitKeys: 2_560_000, hasV1Transactions: true,
   resolvedTs: ts(460_000_000_000_000_001n), heldBy: { key: utf8('k'), primary: utf8('p'), startTs: ts(1n) }, load,
   traffic: { sequence: 3, ms: 5_000, rows: [7, 1, 100, 2, 300] },
+  links: [{ storeId: storeId(2), rttMs: 70.5, sentBytes: 2 ** 40, receivedBytes: 9, savedBytes: 5, isConnected: true }],
 }
 const waterfall = { totalMs: 120.5, stages: [{ name: 'append', ms: 120.5 }], blocksRead: 2, versionsSkipped: 3 }
 

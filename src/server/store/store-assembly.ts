@@ -16,6 +16,7 @@ import { createStore } from '../../store/store.js'
 import type { RaftLinks, RpcHandlers } from '../../transport/api.js'
 import { Incarnations } from '../../transport/incarnations.js'
 import type { ClusterSecret } from '../../transport/handshake.js'
+import { PeerPaths } from '../../transport/peers/peer-paths.js'
 import { createRaftLinks } from '../../transport/raft-links.js'
 import { openChannel } from '../../transport/rpc-channel.js'
 import { listenRpc } from '../../transport/rpc-server.js'
@@ -86,6 +87,7 @@ export class StoreAssembly {
   readonly vitals: VitalsRecorder
   readonly #door: RpcEndpoint
   readonly #bearers = new Incarnations()
+  readonly #paths = new PeerPaths()
   readonly #closers = new Closers()
   readonly #v1: V1Transactions
   #links: ReturnType<typeof createRaftLinks> | undefined
@@ -141,7 +143,9 @@ export class StoreAssembly {
     // Reconnect with the store's and cluster's ids, because PD accepts heartbeats only from the store itself.
     joining.close()
     const pd = this.#openPd(this.hello)
-    const directory = new StoreDirectory({ env, pd, openChannel: address => openChannel({ env, address, hello: this.hello, secret }) })
+    const directory = new StoreDirectory({
+      env, pd, openChannel: (address, to) => openChannel({ env, address, hello: this.hello, secret, path: this.#paths.to(to) }),
+    })
     this.#closers.add(() => { directory.close() })
     const clock = this.#openClock(identity.storeId, directory)
     const store = this.#create(identity.storeId, incarnation, pd, directory, clock)
@@ -231,6 +235,7 @@ export class StoreAssembly {
       },
       resolved: () => this.txns?.resolved(),
       takeTraffic: () => this.store?.traffic.take(env.clock.monotonicMs()),
+      links: () => this.#paths.report(),
       onShortOfSpace: (full, low) => { this.store?.onShortOfSpace(full, low) },
       onSafePoint: safePoint => { this.store?.onSafePoint(safePoint) },
       onFeatures: features => {
@@ -240,7 +245,7 @@ export class StoreAssembly {
       onRefused: error => { onRefused(storeId, error) },
     })
     const links = this.#links = createRaftLinks({
-      env, hello: this.hello, secret, bearers: this.#bearers, addressOf: to => directory.addressOf(to),
+      env, hello: this.hello, secret, bearers: this.#bearers, paths: this.#paths, addressOf: to => directory.addressOf(to),
       onSuperseded: () => { onSuperseded(storeId) },
       onUp: to => { this.store?.onLinkUp(to) },
       onDown: to => { this.store?.onLinkDown(to) },

@@ -11,7 +11,7 @@ const askMsMin = 100
 export interface DirectoryOptions {
   readonly env: Env
   readonly pd: PdClient
-  readonly openChannel: (address: string) => RpcChannel
+  readonly openChannel: (address: string, storeId: StoreId) => RpcChannel
 }
 
 /**
@@ -65,7 +65,7 @@ export class StoreDirectory {
     if (known !== undefined) return known
     const address = this.addressOf(storeId)
     if (address === undefined || this.#isClosed) return undefined
-    const channel = this.#options.openChannel(address)
+    const channel = this.#options.openChannel(address, storeId)
     channels.set(storeId, channel)
     return channel
   }

@@ -45,6 +45,7 @@ export interface StorePdOptions {
   readonly resolved?: () => Pick<StoreStats, 'resolvedTs' | 'heldBy'> | undefined
   /** Called only when a heartbeat is sent, so that skipped or repeated heartbeats do not distort the counts. */
   readonly takeTraffic?: () => StoreStats['traffic']
+  readonly links?: () => StoreStats['links']
   readonly v1Transactions?: Pick<V1Transactions, 'probe' | 'isHere' | 'isInCluster'>
   readonly storeId: StoreId
   /** The incarnation that the store registered with; 0 for none. */
@@ -180,6 +181,7 @@ export class StorePdAdapter implements StorePd {
     v1Transactions?.probe()
     const told = {
       ...stats, ...this.#options.resolved?.(), traffic: this.#options.takeTraffic?.(), hasV1Transactions: v1Transactions?.isHere === true,
+      links: this.#options.links?.(),
       // `stats` may be seconds old, and PD compares this with its own clock.
       wallMs: this.#options.env.clock.wallMs(),
     }

@@ -1014,6 +1014,29 @@ export function readTraffic(r: BodyReader, t: number): NonNullable<StoreStats['t
   }
 }
 
+export function writePeerLink(w: FrameWriter, v: NonNullable<StoreStats['links']>[number]): number {
+  const t = w.table(layouts.peerLinkLayout)
+  w.setU64(t + 4, v.storeId)
+  w.setF64(t + 12, v.rttMs)
+  w.setU64(t + 20, v.sentBytes)
+  w.setU64(t + 28, v.receivedBytes)
+  w.setU64(t + 36, v.savedBytes)
+  w.setU8(t + 44, v.isConnected ? 1 : 0)
+  return t
+}
+
+export function readPeerLink(r: BodyReader, t: number): NonNullable<StoreStats['links']>[number] {
+  const vt = r.vtable(t)
+  return {
+    storeId: r.fieldU64(t, vt, 4) as never,
+    rttMs: r.fieldF64(t, vt, 6),
+    sentBytes: r.fieldU64(t, vt, 8) as never,
+    receivedBytes: r.fieldU64(t, vt, 10) as never,
+    savedBytes: r.fieldU64(t, vt, 12) as never,
+    isConnected: r.fieldU8(t, vt, 14) !== 0,
+  }
+}
+
 export function writeStoreStats(w: FrameWriter, v: StoreStats): number {
   const t = w.table(layouts.storeStatsLayout)
   w.setU64(t + 4, v.storeId)
@@ -1022,10 +1045,10 @@ export function writeStoreStats(w: FrameWriter, v: StoreStats): number {
   w.setU64(t + 28, v.usedBytes)
   w.setU64(t + 36, v.regionCount)
   w.setU64(t + 44, v.leaderCount)
-  w.setU8(t + 120, v.isBusy ? 1 : 0)
+  w.setU8(t + 124, v.isBusy ? 1 : 0)
   w.setU32(t + 100, v.snapshotsReceiving)
   w.setU32(t + 104, v.snapshotsSending)
-  w.setU8(t + 121, v.isDiskFull ? 1 : 0)
+  w.setU8(t + 125, v.isDiskFull ? 1 : 0)
   w.setU64(t + 52, v.reserveBytes)
   w.setF64(t + 60, v.wallMs)
   w.setU64(t + 68, v.regionHeartbeatMs)
@@ -1038,7 +1061,12 @@ export function writeStoreStats(w: FrameWriter, v: StoreStats): number {
   else w.link(t + 112, writeStoreLoad(w, v.load))
   if (v.traffic === undefined) w.absent(t, 40)
   else w.link(t + 116, writeTraffic(w, v.traffic))
-  w.setU8(t + 122, v.hasV1Transactions ? 1 : 0)
+  w.setU8(t + 126, v.hasV1Transactions ? 1 : 0)
+  if (v.links === undefined) w.absent(t, 44)
+  else {
+    const list = w.offsetVector(t + 120, v.links.length)
+    for (let i = 0; i < v.links.length; i++) w.link(list + i * 4, writePeerLink(w, v.links[i]!))
+  }
   return t
 }
 
@@ -1065,6 +1093,7 @@ export function readStoreStats(r: BodyReader, t: number): StoreStats {
     load: r.tableOrNone(t, vt, 38, readStoreLoad),
     traffic: r.tableOrNone(t, vt, 40, readTraffic),
     hasV1Transactions: r.fieldU8(t, vt, 42) !== 0,
+    links: r.tables(t, vt, 44, readPeerLink),
   }
 }
 

@@ -713,8 +713,20 @@ export const trafficLayout: Layout = {
   ],
 }
 
+export const peerLinkLayout: Layout = {
+  name: 'PeerLink', isResponse: false, tableBytes: 48, vtable: [16, 48, 4, 12, 20, 28, 36, 44],
+  fields: [
+    { path: 'storeId', slot: 4, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'rttMs', slot: 6, bytes: 8, kind: FieldKind.F64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'sentBytes', slot: 8, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'receivedBytes', slot: 10, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'savedBytes', slot: 12, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'isConnected', slot: 14, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
+  ],
+}
+
 export const storeStatsLayout: Layout = {
-  name: 'StoreStats', isResponse: false, tableBytes: 124, vtable: [44, 124, 4, 12, 20, 28, 36, 44, 120, 100, 104, 121, 52, 60, 68, 76, 108, 84, 92, 112, 116, 122],
+  name: 'StoreStats', isResponse: false, tableBytes: 128, vtable: [46, 128, 4, 12, 20, 28, 36, 44, 124, 100, 104, 125, 52, 60, 68, 76, 108, 84, 92, 112, 116, 126, 120],
   fields: [
     { path: 'storeId', slot: 4, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'capacityBytes', slot: 6, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
@@ -736,6 +748,7 @@ export const storeStatsLayout: Layout = {
     { path: 'load', slot: 38, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => storeLoadLayout },
     { path: 'traffic', slot: 40, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => trafficLayout },
     { path: 'hasV1Transactions', slot: 42, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'links', slot: 44, bytes: 4, kind: FieldKind.Tables, required: false, names: undefined, struct: undefined, table: () => peerLinkLayout },
   ],
 }
 

@@ -639,6 +639,107 @@ static deserialize(buffer: Uint8Array):Traffic {
 }
 }
 
+export class PeerLink {
+  bb: flatbuffers.ByteBuffer|null = null;
+  bb_pos = 0;
+  __init(i:number, bb:flatbuffers.ByteBuffer):PeerLink {
+  this.bb_pos = i;
+  this.bb = bb;
+  return this;
+}
+
+static getRootAsPeerLink(bb:flatbuffers.ByteBuffer, obj?:PeerLink):PeerLink {
+  return (obj || new PeerLink()).__init(bb.readInt32(bb.position()) + bb.position(), bb);
+}
+
+static getSizePrefixedRootAsPeerLink(bb:flatbuffers.ByteBuffer, obj?:PeerLink):PeerLink {
+  bb.setPosition(bb.position() + flatbuffers.SIZE_PREFIX_LENGTH);
+  return (obj || new PeerLink()).__init(bb.readInt32(bb.position()) + bb.position(), bb);
+}
+
+storeId():bigint {
+  const offset = this.bb!.__offset(this.bb_pos, 4);
+  return offset ? this.bb!.readUint64(this.bb_pos + offset) : BigInt('0');
+}
+
+rttMs():number {
+  const offset = this.bb!.__offset(this.bb_pos, 6);
+  return offset ? this.bb!.readFloat64(this.bb_pos + offset) : 0.0;
+}
+
+sentBytes():bigint {
+  const offset = this.bb!.__offset(this.bb_pos, 8);
+  return offset ? this.bb!.readUint64(this.bb_pos + offset) : BigInt('0');
+}
+
+receivedBytes():bigint {
+  const offset = this.bb!.__offset(this.bb_pos, 10);
+  return offset ? this.bb!.readUint64(this.bb_pos + offset) : BigInt('0');
+}
+
+savedBytes():bigint {
+  const offset = this.bb!.__offset(this.bb_pos, 12);
+  return offset ? this.bb!.readUint64(this.bb_pos + offset) : BigInt('0');
+}
+
+isConnected():boolean {
+  const offset = this.bb!.__offset(this.bb_pos, 14);
+  return offset ? !!this.bb!.readInt8(this.bb_pos + offset) : false;
+}
+
+static startPeerLink(builder:flatbuffers.Builder) {
+  builder.startObject(6);
+}
+
+static addStoreId(builder:flatbuffers.Builder, storeId:bigint) {
+  builder.addFieldInt64(0, storeId, BigInt('0'));
+}
+
+static addRttMs(builder:flatbuffers.Builder, rttMs:number) {
+  builder.addFieldFloat64(1, rttMs, 0.0);
+}
+
+static addSentBytes(builder:flatbuffers.Builder, sentBytes:bigint) {
+  builder.addFieldInt64(2, sentBytes, BigInt('0'));
+}
+
+static addReceivedBytes(builder:flatbuffers.Builder, receivedBytes:bigint) {
+  builder.addFieldInt64(3, receivedBytes, BigInt('0'));
+}
+
+static addSavedBytes(builder:flatbuffers.Builder, savedBytes:bigint) {
+  builder.addFieldInt64(4, savedBytes, BigInt('0'));
+}
+
+static addIsConnected(builder:flatbuffers.Builder, isConnected:boolean) {
+  builder.addFieldInt8(5, +isConnected, +false);
+}
+
+static endPeerLink(builder:flatbuffers.Builder):flatbuffers.Offset {
+  const offset = builder.endObject();
+  return offset;
+}
+
+static createPeerLink(builder:flatbuffers.Builder, storeId:bigint, rttMs:number, sentBytes:bigint, receivedBytes:bigint, savedBytes:bigint, isConnected:boolean):flatbuffers.Offset {
+  PeerLink.startPeerLink(builder);
+  PeerLink.addStoreId(builder, storeId);
+  PeerLink.addRttMs(builder, rttMs);
+  PeerLink.addSentBytes(builder, sentBytes);
+  PeerLink.addReceivedBytes(builder, receivedBytes);
+  PeerLink.addSavedBytes(builder, savedBytes);
+  PeerLink.addIsConnected(builder, isConnected);
+  return PeerLink.endPeerLink(builder);
+}
+
+serialize():Uint8Array {
+  return this.bb!.bytes();
+}
+
+static deserialize(buffer: Uint8Array):PeerLink {
+  return PeerLink.getRootAsPeerLink(new flatbuffers.ByteBuffer(buffer))
+}
+}
+
 export class StoreStats {
   bb: flatbuffers.ByteBuffer|null = null;
   bb_pos = 0;
@@ -757,8 +858,18 @@ hasV1Transactions():boolean {
   return offset ? !!this.bb!.readInt8(this.bb_pos + offset) : false;
 }
 
+links(index: number, obj?:PeerLink):PeerLink|null {
+  const offset = this.bb!.__offset(this.bb_pos, 44);
+  return offset ? (obj || new PeerLink()).__init(this.bb!.__indirect(this.bb!.__vector(this.bb_pos + offset) + index * 4), this.bb!) : null;
+}
+
+linksLength():number {
+  const offset = this.bb!.__offset(this.bb_pos, 44);
+  return offset ? this.bb!.__vector_len(this.bb_pos + offset) : 0;
+}
+
 static startStoreStats(builder:flatbuffers.Builder) {
-  builder.startObject(20);
+  builder.startObject(21);
 }
 
 static addStoreId(builder:flatbuffers.Builder, storeId:bigint) {
@@ -839,6 +950,22 @@ static addTraffic(builder:flatbuffers.Builder, trafficOffset:flatbuffers.Offset)
 
 static addHasV1Transactions(builder:flatbuffers.Builder, hasV1Transactions:boolean) {
   builder.addFieldInt8(19, +hasV1Transactions, +false);
+}
+
+static addLinks(builder:flatbuffers.Builder, linksOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(20, linksOffset, 0);
+}
+
+static createLinksVector(builder:flatbuffers.Builder, data:flatbuffers.Offset[]):flatbuffers.Offset {
+  builder.startVector(4, data.length, 4);
+  for (let i = data.length - 1; i >= 0; i--) {
+    builder.addOffset(data[i]!);
+  }
+  return builder.endVector();
+}
+
+static startLinksVector(builder:flatbuffers.Builder, numElems:number) {
+  builder.startVector(4, numElems, 4);
 }
 
 static endStoreStats(builder:flatbuffers.Builder):flatbuffers.Offset {
