@@ -1,3 +1,4 @@
+import type { Geography } from './geography.js'
 import type { SimRandom } from './random.js'
 
 /** The network quality of a run. Probabilities are per message, and times are in ms. */
@@ -23,11 +24,11 @@ export class Links {
   /** Called when partitions heal, so that buffered data can be delivered. */
   onOpened: (() => void) | undefined
 
-  constructor(random: SimRandom) {
+  constructor(random: SimRandom, readonly geography?: Geography) {
     this.#random = random
   }
 
-  isCut(from: string, to: string): boolean { return this.#cut.has(`${from}>${to}`) }
+  isCut(from: string, to: string): boolean { return this.#cut.has(`${from}>${to}`) || this.geography?.isCutBetween(from, to) === true }
   get cutCount(): number { return this.#cut.size }
 
   cut(from: string, to: string): void { this.#cut.add(`${from}>${to}`) }

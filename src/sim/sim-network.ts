@@ -1,12 +1,12 @@
 import { assert } from '../common/assert.js'
 import { copyBytes } from '../common/bytes.js'
 import type { Connection, ConnectionHandler, Listener, Network } from '../common/env.js'
+import { sendBufferBytesMin } from './geography.js'
+import type { Pipe, Sender } from './geography.js'
 import type { Links } from './links.js'
 import type { SimRandom } from './random.js'
 import type { SimEnv, SimNode } from './sim-env.js'
 
-/** The size of the kernel's send buffer. `bufferedBytes` counts only the excess. */
-const kernelBytes = 64 << 10
 /** The sender's kernel gives up a connection that has been blocked for this long. */
 const giveUpMs = 15_000
 /** The timeout of a dial that gets no response. */
@@ -33,7 +33,7 @@ export interface NetworkCounts {
 /**
  * TCP-like streams between machines: ordered and reliable until they break. A cut or clogged link holds bytes back until it
  * opens, or until the stream times out. A killed process closes its streams. A power loss sends nothing, so peers notice only
- * when they write to the restarted machine.
+ * when they write to the restarted machine. Between zones, messages travel in segments through a shared Pipe (geography.ts).
  */
 export class SimNetwork {
   readonly counts: NetworkCounts = { dials: 0, opened: 0, messages: 0, resets: 0 }
@@ -109,17 +109,20 @@ export class SimNetwork {
         stream.opened()
       })
     }
-    scheduler.after(this.links.delayMs(), there)
+    scheduler.after(this.links.delayMs() + this.distanceMs(env.node.name, host), there)
     return stream.left
   }
 
   #back(from: string, env: SimEnv, run: () => void): void {
-    env.node.world.scheduler.after(this.links.delayMs(), () => {
+    env.node.world.scheduler.after(this.links.delayMs() + this.distanceMs(from, env.node.name), () => {
       if (!this.links.isCut(from, env.node.name)) run()
     })
   }
 
-  /** The arrival time of bytes sent now. */
+  /** What the path between two machines' zones adds to the delay of one packet. */
+  distanceMs(from: string, to: string): number { return this.links.geography?.pipeBetween(from, to)?.packetMs() ?? 0 }
+
+  /** The arrival time of bytes sent now, within one zone. */
   arrival(from: string, to: string, now: number): number {
     const { loss, reorder, reorderMs } = this.links.quality
     let delay = this.links.delayMs()
@@ -130,24 +133,62 @@ export class SimNetwork {
   }
 }
 
+/** Bytes on their way. The last segment of a message carries the whole message. */
+interface Segment {
+  readonly bytes: number
+  readonly message: Uint8Array | undefined
+  readonly at: number
+}
+
 /** One end of a stream, as its node sees it. */
-class End implements Connection {
+class End implements Connection, Sender {
   handler: ConnectionHandler | undefined
   isClosed = false
+  /** Accepted by `send` and not yet delivered. */
   inFlightBytes = 0
+  /** All bytes that have arrived at this end, including those of an incomplete message. */
+  arrivedBytes = 0
   lastArrival = 0
   blockedSince: number | undefined
   wasFull = false
-  readonly queue: { bytes: Uint8Array; at: number }[] = []
+  readonly queue: Segment[] = []
+  queuedBytes = 0
+  /** The messages that have not fully entered the pipe, and how much of the first one has. */
+  readonly #unsent: Uint8Array[] = []
+  #sentOfFirst = 0
   isPumping = false
   /** Every simulated client counts as local, so that it may send administrative requests. */
   readonly isLocal = true
 
-  constructor(readonly stream: Stream, readonly env: SimEnv, readonly remote: string) {}
+  constructor(readonly stream: Stream, readonly env: SimEnv, readonly remote: string, readonly pipe: Pipe | undefined) {}
+
+  /** The size of the kernel's send buffer. `bufferedBytes` counts only the excess. */
+  get kernelBytes(): number { return this.pipe?.sendBufferBytes ?? sendBufferBytesMin }
+  get hasUnsent(): boolean { return this.#unsent.length > 0 }
 
   send(bytes: Uint8Array): boolean { return !this.isClosed && this.stream.send(this, copyBytes(bytes)) }
-  bufferedBytes(): number { return Math.max(0, this.inFlightBytes - kernelBytes) }
+  bufferedBytes(): number { return Math.max(0, this.inFlightBytes - this.kernelBytes) }
   close(reason: string): void { this.stream.close(this, reason) }
+
+  sendThrough(pipe: Pipe, message: Uint8Array): void {
+    this.#unsent.push(message)
+    pipe.offer(this)
+  }
+
+  dropUnsent(): void { this.#unsent.length = 0 }
+
+  nextBytes(bytesMax: number): number | undefined {
+    const message = this.#unsent[0]
+    if (message === undefined || this.stream.isBroken || this.queuedBytes >= this.kernelBytes) return undefined
+    return Math.min(bytesMax, message.length - this.#sentOfFirst)
+  }
+
+  sent(bytes: number, arrivesAt: number): void {
+    this.#sentOfFirst += bytes
+    const message = this.#sentOfFirst === this.#unsent[0]!.length ? this.#unsent.shift() : undefined
+    if (message !== undefined) this.#sentOfFirst = 0
+    this.stream.transmit(this, bytes, message, arrivesAt)
+  }
 }
 
 class Stream {
@@ -157,13 +198,14 @@ class Stream {
   isBroken = false
 
   constructor(readonly network: SimNetwork, env: SimEnv, readonly host: string, handler: ConnectionHandler) {
-    this.left = new End(this, env, host)
+    this.left = new End(this, env, host, network.links.geography?.pipeBetween(env.node.name, host))
     this.left.handler = handler
   }
 
   accept(env: SimEnv, accept: (connection: Connection) => ConnectionHandler): void {
     if (this.isBroken) return
-    this.right = new End(this, env, `${this.left.env.node.name}:40000`)
+    const { name } = this.left.env.node
+    this.right = new End(this, env, `${name}:40000`, this.network.links.geography?.pipeBetween(this.host, name))
     this.right.handler = accept(this.right)
   }
 
@@ -182,21 +224,26 @@ class Stream {
   send(from: End, bytes: Uint8Array): boolean {
     assert(from !== this.left || this.#isOpen, 'sending is allowed after onOpen')
     this.network.counts.messages++
-    const to = this.#other(from)
-    const { scheduler } = from.env.node.world
     from.inFlightBytes += bytes.length
-    if (from.inFlightBytes > kernelBytes) from.wasFull = true
-    const at = Math.max(from.lastArrival + 0.0001, this.network.arrival(from.env.node.name, this.#nameOf(to), scheduler.now))
-    from.lastArrival = at
-    from.queue.push({ bytes, at })
-    this.#pump(from)
+    if (from.inFlightBytes > from.kernelBytes) from.wasFull = true
+    if (from.pipe === undefined) this.transmit(from, bytes.length, bytes, from.env.node.world.scheduler.now)
+    else from.sendThrough(from.pipe, bytes)
     return true
+  }
+
+  /** @param reachesZoneAt  when the segment is in the receiver's zone */
+  transmit(from: End, bytes: number, message: Uint8Array | undefined, reachesZoneAt: number): void {
+    const arrival = this.network.arrival(from.env.node.name, this.#nameOf(this.#other(from)), reachesZoneAt)
+    from.lastArrival = Math.max(from.lastArrival + 0.0001, arrival)
+    from.queue.push({ bytes, message, at: from.lastArrival })
+    from.queuedBytes += bytes
+    this.#pump(from)
   }
 
   #nameOf(end: End | undefined): string { return end?.env.node.name ?? this.host }
   #other(end: End): End | undefined { return end === this.left ? this.right : this.left }
 
-  /** Delivers queued messages in order, one per event. */
+  /** Delivers queued segments in order, one per event. */
   #pump(from: End): void {
     const next = from.queue[0]
     if (next === undefined || from.isPumping) return
@@ -218,15 +265,17 @@ class Stream {
       }
       from.blockedSince = undefined
       from.queue.shift()
-      this.#deliver(from, to, next.bytes)
+      from.queuedBytes -= next.bytes
+      this.#deliver(from, to, next)
+      if (from.hasUnsent) from.pipe?.offer(from)
       this.#pump(from)
     }
     scheduler.at(Math.max(next.at, scheduler.now), look)
   }
 
-  #deliver(from: End, to: End | undefined, bytes: Uint8Array): void {
-    from.inFlightBytes -= bytes.length
-    if (from.wasFull && from.inFlightBytes === 0) {
+  #deliver(from: End, to: End | undefined, { bytes, message }: Segment): void {
+    from.inFlightBytes -= bytes
+    if (from.wasFull && from.inFlightBytes <= (from.pipe?.sendBufferBytes ?? 0)) {
       from.wasFull = false
       from.env.node.enter(from.env, () => { if (!from.isClosed) from.handler?.onDrain?.() })
     }
@@ -238,17 +287,20 @@ class Stream {
       return
     }
     if (to.isClosed) return
-    node.world.trace.mix(bytes.length * 31 + (bytes[bytes.length >> 1] ?? 0))
+    to.arrivedBytes += bytes
+    if (message === undefined) return
+    node.world.trace.mix(message.length * 31 + (message[message.length >> 1] ?? 0))
     node.enter(to.env, () => {
       if (to.isClosed) return
-      to.handler?.onMessage(bytes)
-      bytes.fill(poison)
+      to.handler?.onMessage(message)
+      message.fill(poison)
     })
   }
 
-  /** Closes this end. The other end learns of it after all data sent before. */
+  /** Closes this end. The other end learns of it after all data sent before, except a backlog for another zone, which is lost. */
   close(end: End, reason: string): void {
     if (end.isClosed) return
+    if (end.bufferedBytes() > 0) end.dropUnsent()
     end.isClosed = true
     this.#say(end, reason)
     const other = this.#other(end)
@@ -265,13 +317,15 @@ class Stream {
     const look = (): void => {
       if (this.isBroken) return
       const from = end.env.node.name
-      if (this.network.links.isCut(from, other.env.node.name)) {
+      const isBehindData = end.pipe !== undefined && (end.hasUnsent || (end.isPumping && end.queue.length > 0))
+      if (isBehindData || this.network.links.isCut(from, other.env.node.name)) {
         scheduler.after(blockedLookMs * 5, look)
         return
       }
       this.#lose(other, reason)
     }
-    const at = this.network.arrival(end.env.node.name, other.env.node.name, scheduler.now)
+    const names = [end.env.node.name, other.env.node.name] as const
+    const at = this.network.arrival(...names, scheduler.now + this.network.distanceMs(...names))
     scheduler.at(Math.max(at, end.lastArrival + 0.0001), look)
   }
 
@@ -279,6 +333,7 @@ class Stream {
   leave(end: End, silent: boolean): void {
     end.isClosed = true
     end.queue.length = 0
+    end.dropUnsent()
     const other = this.#other(end)
     if (other === undefined || other.isClosed) {
       this.isBroken = true
@@ -291,6 +346,7 @@ class Stream {
   /** Notifies one end that the stream is over, and then the other end if that is still open. */
   #lose(end: End, reason: string): void {
     const other = this.#other(end)
+    end.dropUnsent()
     if (!end.isClosed) {
       end.isClosed = true
       this.#say(end, reason)

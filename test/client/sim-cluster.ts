@@ -8,6 +8,7 @@ import type { ClusterPlan } from '../../src/sim/cluster/plan.js'
 import { form } from '../../src/sim/cluster/run.js'
 import { ClusterWorld } from '../../src/sim/cluster/world.js'
 import { drive } from '../../src/sim/drive.js'
+import type { Geography, GeoPlan, PathQuality } from '../../src/sim/geography.js'
 import { toSettings } from '../../src/sim/program/options.js'
 import { drawProgramPlan } from '../../src/sim/program/plan.js'
 import { SimRandom } from '../../src/sim/random.js'
@@ -24,7 +25,13 @@ export interface SimClusterOptions {
   readonly members?: number
   readonly store?: Partial<ClusterPlan['store']>
   readonly pd?: ClusterPlan['pd']
+  /** Puts the machines into zones. There is one store for each entry of `geo.stores`, and one PD member for each of `geo.members`. */
+  readonly geo?: GeoPlan
 }
+
+/** A store and a PD member in each of the zones a, b and c. `near` is the path between a and b, and `far` that from both to c. */
+export const threeZones = (far: PathQuality = { rttMs: 70 }, near: PathQuality = { rttMs: 2 }): GeoPlan =>
+  ({ stores: ['a', 'b', 'c'], members: ['a', 'b', 'c'], paths: [['a', 'b', near], ['a', 'c', far], ['b', 'c', far]] })
 
 /** Simulated ms that one test may take. */
 const testMsMax = 300_000
@@ -41,10 +48,11 @@ export class SimCluster {
   readonly #env: SimEnv
   #machines = 0
 
-  private constructor({ members = 1, store, pd = {} }: SimClusterOptions) {
+  private constructor({ geo, members = geo?.members.length ?? 1, store, pd = {} }: SimClusterOptions) {
     const random = new SimRandom(seed, 'test')
-    const calm = drawProgramPlan(random.fork('plan'), toSettings({ faults: false, stores: 3, pd: members }, undefined))
-    this.#world = new ClusterWorld({ ...calm, store: { ...defaultStoreConfig, ...store }, pd }, random, new Trace(undefined))
+    const stores = geo?.stores.length ?? 3
+    const calm = drawProgramPlan(random.fork('plan'), toSettings({ faults: false, stores, pd: members }, undefined))
+    this.#world = new ClusterWorld({ ...calm, store: { ...defaultStoreConfig, ...store }, pd, geo }, random, new Trace(undefined))
     this.#env = this.machine()
   }
 
@@ -88,8 +96,13 @@ export class SimCluster {
     return stop.signal
   }
 
-  /** One more, for a client. */
-  machine(): SimEnv { return this.#world.addGuest(`guest-${++this.#machines}`).boot() }
+  /** One more, for a client; by default in the first store's zone. */
+  machine(zone = this.#world.plan.geo?.stores[0]): SimEnv { return this.#world.addGuest(`guest-${++this.#machines}`, zone).boot() }
+
+  /** Changes and cuts the paths between zones, and counts their bytes. */
+  get geography(): Geography { return this.#world.geography }
+  /** For a look inside the nodes. */
+  get world(): ClusterWorld { return this.#world }
 
   connection(env = this.machine()): Omit<Connection, 'close'> {
     const client = connectFrom(env, this.#world.pdAddresses, { pdTimeoutMs: 10_000 })

@@ -4,6 +4,7 @@ import type { StoreConfig } from '../../store/api.js'
 import { defaultStoreConfig } from '../../store/config.js'
 import type { FaultKind, FaultPlan } from '../faults.js'
 import { describePlan, drawFaults } from '../faults.js'
+import type { GeoPlan } from '../geography.js'
 import type { SimRandom } from '../random.js'
 import type { DiskFaultPlan } from './disk-faults.js'
 
@@ -51,6 +52,8 @@ export interface ClusterPlan {
   readonly transactions: TransactionPlan
   /** Undefined: stores have no labels, and no rules are set. */
   readonly placement: PlacementPlan | undefined
+  /** Undefined: all machines are close to each other. Otherwise stores have zone labels, also without rules. */
+  readonly geo?: GeoPlan | undefined
 }
 
 /**

@@ -100,7 +100,10 @@ export class StoreHost {
     world.guarded(() => { world.oracles.onStoreSent(this, envelope) })
   }
 
-  get #labels(): StoreMeta['labels'] { return this.world.plan.placement === undefined ? {} : { zone: this.zone } }
+  get #labels(): StoreMeta['labels'] {
+    const { placement, geo } = this.world.plan
+    return placement === undefined && geo === undefined ? {} : { zone: this.zone }
+  }
 
   #meta(env: SimEnv, storeId: StoreId): StoreMeta {
     return {

@@ -16,8 +16,10 @@ import type { Hello, Operator, PeerInfo } from '../../wire/messages.js'
 import { NodeKilled, OracleFailure } from '../failure.js'
 import type { FaultTargets } from '../faults.js'
 import { Nemesis } from '../faults.js'
+import { Geography } from '../geography.js'
 import { SimHistory } from '../history.js'
 import { Links } from '../links.js'
+import { hashText } from '../random.js'
 import type { SimRandom } from '../random.js'
 import { Scheduler } from '../scheduler.js'
 import { SimDisk } from '../sim-disk.js'
@@ -74,6 +76,7 @@ const stepOf = (op: LogOp, isPd: boolean): string => {
 /** PD, stores and clients on simulated machines, and the network between them. */
 export class ClusterWorld implements SimWorld, FaultTargets, Scene {
   readonly scheduler: Scheduler
+  readonly geography: Geography
   readonly links: Links
   readonly network: SimNetwork
   readonly history = new SimHistory()
@@ -121,7 +124,9 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
 
   constructor(readonly plan: ClusterPlan, readonly random: SimRandom, readonly trace: Trace) {
     this.scheduler = new Scheduler(random.fork('scheduler'))
-    this.links = new Links(random.fork('links'))
+    this.geography = new Geography(this.scheduler, random.fork('geography'))
+    for (const path of plan.geo?.paths ?? []) this.geography.setPath(...path)
+    this.links = new Links(random.fork('links'), this.geography)
     this.network = new SimNetwork(this.links, random.fork('network'))
     this.oracles = new ClusterOracles({
       leaseMs: plan.store.leaseMs, pdLeaseMs: defaultPdConfig.leaseMs, nowMs: () => this.scheduler.now,
@@ -132,9 +137,12 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
     })
     this.members = pdMembers(plan.pds + (plan.pdMembersMs > 0 ? sparePds : 0))
     this.keys = Array.from({ length: plan.keys }, (_, at) => `k${at}`)
-    this.pdHosts = this.members.map(member => new PdHost(this, this.#machine(member.name), this.#disk(member.name, true), member))
-    this.storeHosts = Array.from({ length: plan.stores }, (_, at) =>
-      new StoreHost(this, this.#machine(`store-${at + 1}`), this.#disk(`store-${at + 1}`, false), zoneAt(at)))
+    this.pdHosts = this.members.map((member, at) =>
+      new PdHost(this, this.#machine(member.name, zoneAt(at, plan.geo?.members)), this.#disk(member.name, true), member))
+    this.storeHosts = Array.from({ length: plan.stores }, (_, at) => {
+      const zone = zoneAt(at, plan.geo?.stores)
+      return new StoreHost(this, this.#machine(`store-${at + 1}`, zone), this.#disk(`store-${at + 1}`, false), zone)
+    })
     this.nodes = [...this.storeHosts, ...this.pdHosts].map(host => host.node)
     this.#disks = [...this.storeHosts, ...this.pdHosts].map(host => host.disk)
     this.clients = Array.from({ length: plan.clients }, (_, at) => new ClientHost(this, this.#machine(`client-${at + 1}`)))
@@ -171,13 +179,15 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
   nextValue(): number { return ++this.#value }
 
   /** Adds a machine for an external client. Network partitions can affect it too. */
-  addGuest(name: string): SimNode {
+  addGuest(name: string, zone?: string): SimNode {
     this.#guests.push(name)
-    return this.#machine(name)
+    return this.#machine(name, zone)
   }
 
-  #machine(name: string): SimNode {
+  /** @param zone  by default, the machine's name selects one of the stores' zones */
+  #machine(name: string, zone = zoneAt(hashText(name), this.plan.geo?.stores)): SimNode {
     const node = new SimNode(this, name)
+    this.geography.place(name, zone)
     this.network.know(node)
     return node
   }
