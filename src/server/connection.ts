@@ -34,6 +34,8 @@ export interface ConnectionOptions {
   readonly secret?: ClusterSecret
   /** Absent: plaintext. */
   readonly tls?: TlsCredentials | undefined
+  /** Returns the address to dial in place of a node's, such as that of a relay. */
+  readonly redirect?: (address: string) => string
 }
 
 /** A client, a PD client, and channels to individual stores for administrative requests. */
@@ -49,7 +51,7 @@ export interface Connection {
 /** @throws InvalidArgumentError */
 export function openConnection(options: ConnectionOptions): Connection {
   const { keyspace, timeoutMs, readFrom, labels, pdAddresses, secret } = options
-  const node = openClientEnv({ name: options.name, log: options.log, tls: options.tls })
+  const node = openClientEnv({ name: options.name, log: options.log, tls: options.tls, redirect: options.redirect })
   const { env } = node
   const hello = (): Hello => ({ protocolVersion, clusterId: pd.clusterId, role: 'client', nodeId: 0 })
   const aborts = new AbortWatch()

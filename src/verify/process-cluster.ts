@@ -7,7 +7,7 @@ import { hostOf } from '../server/network/advertise.js'
 import { freePorts } from './free-ports.js'
 import type { Hosts } from './hosts.js'
 import { Relays } from './relays.js'
-
+import type { ZoneNetwork } from './zones/zone-network.js'
 
 export interface NodeProcess {
   readonly kind: 'pd' | 'store'
@@ -21,6 +21,13 @@ export interface NodeProcess {
   isEnding: boolean
 }
 
+/** The zone of each PD member and of each store, by index. */
+export interface ZonePlan {
+  readonly network: ZoneNetwork
+  readonly members: readonly string[]
+  readonly stores: readonly string[]
+}
+
 export interface ProcessClusterOptions {
   /** Data and logs. */
   readonly folder: string
@@ -31,6 +38,8 @@ export interface ProcessClusterOptions {
   readonly hasRelays?: boolean
   /** Runs each node on its own host instead of loopback. Cannot be combined with relays. */
   readonly hosts?: Hosts | undefined
+  /** Puts the nodes behind the relays of a zone network, and labels the stores. Cannot be combined with relays or hosts. */
+  readonly zones?: ZonePlan
   /** Extra flags for every store, and for PD. */
   readonly flags?: readonly string[]
   readonly pdFlags?: readonly string[]
@@ -65,7 +74,7 @@ export class ProcessCluster {
   private constructor(
     readonly folder: string, readonly members: readonly NodeProcess[], readonly stores: readonly NodeProcess[],
     readonly environment: Readonly<Record<string, string>>, readonly program: string, readonly relays: Relays,
-    readonly hosts: Hosts | undefined,
+    readonly hosts: Hosts | undefined, readonly zones: ZonePlan | undefined,
   ) {
     process.on('exit', this.#endAll)
   }
@@ -111,7 +120,9 @@ export class ProcessCluster {
     // Compiled here if need be, where the progress is visible and no start-up deadline is running.
     addonPath()
     const program = options.program ?? programPath
-    return new ProcessCluster(options.folder, members, stores, options.environment ?? {}, program, relays, options.hosts)
+    const { folder, environment = {}, hosts, zones } = options
+    return new ProcessCluster(folder, await inZones(members, zones), await inZones(stores, zones), environment, program, relays, hosts,
+      zones)
   }
 
   /** The first member of PD. */
@@ -134,6 +145,7 @@ export class ProcessCluster {
     const child = spawn(command!, args,
       { stdio: ['pipe', log, log], env: { ...process.env, HOME: this.folder, ...this.environment, ...more.environment } })
     closeSync(log)
+    if (child.pid !== undefined) this.zones?.network.place(child.pid, zoneOf(node, this.zones))
     node.child = child
     node.isEnding = false
     child.once('exit', (code, signal) => {
@@ -182,6 +194,20 @@ export class ProcessCluster {
   tail(node: NodeProcess, lines = 20): string {
     return readFileSync(this.logPath(node), 'utf8').trimEnd().split('\n').slice(-lines).join('\n')
   }
+}
+
+const zoneOf = ({ kind, index }: NodeProcess, plan: ZonePlan): string => (kind === 'pd' ? plan.members : plan.stores)[index]!
+
+async function inZones(nodes: readonly NodeProcess[], plan: ZonePlan | undefined): Promise<readonly NodeProcess[]> {
+  if (plan === undefined) return nodes
+  const placed: NodeProcess[] = []
+  for (const node of nodes) {
+    const zone = zoneOf(node, plan)
+    const more = node.kind === 'pd' ? []
+      : ['--labels', `zone=${zone},host=host-${node.index}`, '--standard-grpc-addr', `127.0.0.1:${(await freePorts(1))[0]}`]
+    placed.push({ ...node, args: await plan.network.enclose(zone, [...node.args, ...more]) })
+  }
+  return placed
 }
 
 export function isAlive(node: NodeProcess): boolean {

@@ -1,10 +1,7 @@
-import { once } from 'node:events'
-import { connect, createServer } from 'node:net'
-import type { Server, Socket } from 'node:net'
-import { ignore } from '../common/assert.js'
-import { hostOf, portOf } from '../server/network/advertise.js'
+import type { Socket } from 'node:net'
 import { FrameDecoder } from '../wire/codec.js'
 import { FrameReader } from '../wire/frame.js'
+import { RelayPorts } from './relay-ports.js'
 import { sleep } from './waiting.js'
 
 /** Identifies a node: by its advertised address when it is dialled, and by the id in its Hello when it dials. */
@@ -42,8 +39,7 @@ const greetingBytesMax = 4_096
  * deposed leader could serve stale data. As with dropped packets, connections are not reset: bytes wait until healing.
  */
 export class Relays {
-  readonly #servers: Server[] = []
-  readonly #sockets = new Set<Socket>()
+  readonly #ports = new RelayPorts()
   #side: readonly Island[] = []
   #disturbed: { readonly island: Island | 'all'; readonly kind: Disturbance; readonly random: () => number } | undefined
   #hasBitten = false
@@ -52,15 +48,13 @@ export class Relays {
 
   /** Forwards connections from `address` to `target`. */
   async open(address: string, target: string): Promise<void> {
-    const server = createServer({ noDelay: true }, caller => {
-      const callee = connect({ host: hostOf(target), port: portOf(target), noDelay: true })
+    await this.#ports.listen(address, caller => {
+      const callee = this.#ports.dial(target)
       const passage: Passage = { to: address, from: undefined }
       hearGreeting(caller, nodeId => { passage.from = nodeId })
       this.#carry(caller, callee, passage)
       this.#carry(callee, caller, passage)
     })
-    this.#servers.push(server)
-    await once(server.listen(portOf(address), hostOf(address)), 'listening')
   }
 
   /** Partitions these nodes from the rest. They still reach each other. */
@@ -82,10 +76,7 @@ export class Relays {
     return hasBitten
   }
 
-  close(): void {
-    for (const server of this.#servers.splice(0)) server.close()
-    for (const socket of this.#sockets) socket.destroy()
-  }
+  close(): void { this.#ports.close() }
 
   #isCut({ from, to }: Passage): boolean {
     return from !== undefined && this.#side.some(one => one.nodeId === from) !== this.#side.some(one => one.address === to)
@@ -93,16 +84,11 @@ export class Relays {
 
   #carry(source: Socket, target: Socket, passage: Passage): void {
     let passing = Promise.resolve()
-    this.#sockets.add(source)
-    source.on('error', error => { ignore(error, 'it closes next') })
     source.on('data', (bytes: Buffer) => {
       source.pause()
       passing = this.#pass(bytes, target, passage).then(() => { source.resume() })
     })
-    source.on('close', () => {
-      this.#sockets.delete(source)
-      passing = passing.then(() => { target.destroySoon() })
-    })
+    source.on('close', () => { passing = passing.then(() => { target.destroySoon() }) })
   }
 
   /** Never rejects. */
