@@ -299,7 +299,8 @@ export interface Requests extends TxnRequests, BulkRequests, MemberRequests, Upk
     readonly store: StoreMeta; readonly force: boolean; readonly incarnation: number; readonly previous: readonly number[]
     readonly position?: PdPosition | undefined
   }
-  GetStores: Empty
+  /** `allowsFollower`: a member that does not lead responds from its own copy. */
+  GetStores: { readonly allowsFollower?: boolean | undefined }
   /** tsoBoundMs, position: the latest that the store was sent. A PD that is behind them was restored from an old copy. */
   StoreHeartbeat: {
     readonly stats: StoreStats; readonly incarnation: number; readonly tsoBoundMs: number; readonly position?: PdPosition | undefined
@@ -419,7 +420,13 @@ export interface Responses extends TxnResponses, BulkResponses, MemberResponses,
   CheckPlacement: PlacementReport
   SetStoreLabels: Empty
   SurveyStore: StoreSurvey
-  Ping: { readonly sentAtMs: number; readonly wallMs?: number | undefined }
+  Ping: {
+    readonly sentAtMs: number; readonly wallMs?: number | undefined
+    /** A store's estimate of PD's time. It is not a unique timestamp. */
+    readonly pdTime?: Ts | undefined
+    /** A store's round-trip time to PD's leader. Absent: it cannot obtain timestamps for clients. */
+    readonly pdRoundTripMs?: number | undefined
+  }
 }
 
 export type RpcName = keyof Requests & keyof Responses
@@ -462,6 +469,10 @@ export interface Hello {
   readonly newerIncarnation?: number | undefined
   /** Increases each time PD is rebuilt. PD sends its own, and a store the highest that it has accepted. undefined means 0. */
   readonly pdGeneration?: number | undefined
+  /** From a client: the address of another node, to which the server relays the connection (transport/tunnel.ts). */
+  readonly forwardTo?: string | undefined
+  /** From a node that relays a connection: the client's role and certificate name, or '' without TLS. The server repeats it. */
+  readonly forwardedFor?: string | undefined
 }
 
 /** kind numbers of frames; a response is the request's kind with the top bit (0x80) set. */

@@ -15,6 +15,10 @@ import type { Explainable, RequestContext } from './context.js'
  */
 interface InRegion { readonly context: RequestContext }
 interface WithKeyErrors { readonly errors: readonly KeyError[] }
+/** The store obtains a new timestamp from PD for this request (docs/design/resolved-ts.md). Older stores ignore the field. */
+interface ObtainsTs { readonly obtainsTs?: boolean | undefined }
+/** The timestamp that `obtainsTs` requested. If it is absent, the rest of such a response must be ignored. */
+interface WithReadTs { readonly readTs?: Ts | undefined }
 
 /** commitTs 0: the transaction was rolled back. */
 export interface TxnFate { readonly startTs: Ts; readonly commitTs: Ts }
@@ -55,14 +59,14 @@ export interface LockQueue {
 }
 
 export interface TxnRequests {
-  KvGet: InRegion & { readonly at: ReadAt; readonly keys: readonly Uint8Array[] }
+  KvGet: InRegion & ObtainsTs & { readonly at: ReadAt; readonly keys: readonly Uint8Array[] }
   /** [start, end) in engine keys. An empty end means the end of the region. */
-  KvScan: InRegion & {
+  KvScan: InRegion & ObtainsTs & {
     readonly at: ReadAt; readonly start: Uint8Array; readonly end: Uint8Array; readonly isReverse: boolean
     readonly rowsMax: number; readonly keysOnly: boolean; readonly sampleStep: number
   }
   /** `waitMs`: how long it may wait in the queue of a locked key. Older stores respond at once. */
-  KvPrewrite: InRegion & PrewriteRequest & { readonly waitMs?: number | undefined }
+  KvPrewrite: InRegion & ObtainsTs & PrewriteRequest & { readonly waitMs?: number | undefined }
   /** Only the gateway sets `tag`, and it is not part of the frame. */
   KvPessimisticLock: InRegion & AcquirePessimisticLockRequest & Pick<WaitForEntry, 'tag'> & { readonly waitMs: number }
   /** Without keys: all pessimistic locks of the transaction in this region. */
@@ -86,7 +90,7 @@ export interface TxnRequests {
   /** Finds the ranges, among the regions that a store leads, that have no lock with a start timestamp at or below `maxTs`. */
   SurveyLocks: { readonly maxTs: Ts }
   /** Between stores: the log index that a replica must have applied to serve these reads. */
-  KvReadIndex: InRegion & { readonly reads: readonly ReplicaRead[] }
+  KvReadIndex: InRegion & ObtainsTs & { readonly reads: readonly ReplicaRead[] }
   /**
    * Polls for the changes in [start, end) of engine keys after a cursor (mvcc/changes.ts). An empty end means the end of the region.
    * The store responds when there are changes, when the region is resolved up to `wanted`, or after `waitMs`.
@@ -113,11 +117,11 @@ export interface TxnResponses {
   /** The start and end of each range, in engine keys. */
   SurveyLocks: { readonly clean: readonly Uint8Array[] }
   /** `commitTs`: one per row, if requested. `keysRead`: how many of the first keys the response covers; 0 if there are errors. */
-  KvGet: WithKeyErrors & Explainable & {
+  KvGet: WithKeyErrors & WithReadTs & Explainable & {
     readonly rows: PackedRows; readonly commitTs: readonly Ts[]; readonly keysRead: number; readonly statistics: ReadStatistics
   }
   /** `resume`: the engine key to continue from, or undefined at the end of the range or region. */
-  KvScan: WithKeyErrors & {
+  KvScan: WithKeyErrors & WithReadTs & {
     readonly rows: PackedRows; readonly commitTs: readonly Ts[]; readonly resume: Uint8Array | undefined
     readonly statistics: ReadStatistics
   }
@@ -141,7 +145,9 @@ export interface TxnResponses {
   /** Longest first. */
   ListLockWaits: { readonly queues: readonly LockQueue[] }
   /** `blocked`: the errors for the read at index `at`, caused by locks that only the leader has. */
-  KvReadIndex: { readonly index: number; readonly blocked: readonly { readonly at: number; readonly errors: readonly KeyError[] }[] }
+  KvReadIndex: WithReadTs & {
+    readonly index: number; readonly blocked: readonly { readonly at: number; readonly errors: readonly KeyError[] }[]
+  }
   /** `next`, `nextKey`: the cursor to continue from. */
   KvWatch: {
     readonly changes: PackedRows; readonly next: Ts; readonly nextKey: Uint8Array

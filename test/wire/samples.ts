@@ -146,7 +146,7 @@ export const requests: { readonly [N in RpcName]: readonly Requests[N][] } = {
     { store, force: false, incarnation: 77, previous: [1, 2 ** 52], position },
     { store: { ...store, state: 'offline' }, force: true, incarnation: 0, previous: [], position: undefined },
   ],
-  GetStores: [{}],
+  GetStores: [{ allowsFollower: false }, { allowsFollower: true }],
   ...scheduleRequests,
   PollOperators: [{}],
   StoreHeartbeat: [{ stats, incarnation: 77, tsoBoundMs: 1_790_000_000_123, position }],
@@ -292,6 +292,6 @@ export const responses: { readonly [N in RpcName]: readonly Responses[N][] } = {
     { clusterId: 1n, store: bareStore, incarnation: 0, generation: 0, pdAnswers: [], knownStores: [], idMax: 0, timestampMs: 0, regions: [],
       more: false, features: 0n, safePoint: ts(0n) },
   ],
-  Ping: [{ sentAtMs: 0 }],
+  Ping: [{ sentAtMs: 0 }, { sentAtMs: 1, pdTime: ts(2n ** 60n), pdRoundTripMs: 0 }],
   ...txnResponses, Query: queryResponses, ...bulkResponses,
 }

@@ -47,10 +47,11 @@ const statistics = { processedVersions: 1, processedVersionsSize: 2 ** 40, total
 const noErrors = { errors: [] }
 
 export const txnRequests: { readonly [N in keyof TxnRequests]: readonly TxnRequests[N][] } = {
-  KvGet: [{ context, at, keys: [key, primary] }, { context, at: bareAt, keys: [] }],
-  KvScan: [{ context, at, start: key, end: emptyBytes, isReverse: true, rowsMax: 9, keysOnly: true, sampleStep: 3 },
-    { context, at: bareAt, start: emptyBytes, end: key, isReverse: false, rowsMax: 0, keysOnly: false, sampleStep: 0 }],
-  KvPrewrite: [prewrite, { ...prewrite, mutations: [], secondaries: undefined, tryOnePc: false, assertionLevel: 'Off' }, { ...prewrite, secondaries: [] }],
+  KvGet: [{ context, at, keys: [key, primary], obtainsTs: true }, { context, at: bareAt, keys: [], obtainsTs: false }],
+  KvScan: [{ context, at, start: key, end: emptyBytes, isReverse: true, rowsMax: 9, keysOnly: true, sampleStep: 3, obtainsTs: true },
+    { context, at: bareAt, start: emptyBytes, end: key, isReverse: false, rowsMax: 0, keysOnly: false, sampleStep: 0, obtainsTs: false }],
+  KvPrewrite: [{ ...prewrite, obtainsTs: true }, { ...prewrite, secondaries: [], obtainsTs: false },
+    { ...prewrite, mutations: [], secondaries: undefined, tryOnePc: false, assertionLevel: 'Off', obtainsTs: false }],
   KvPessimisticLock: [{
     context, ...txn, keys: [{ key, shouldNotExist: true }, { key: primary, shouldNotExist: false }], forUpdateTs: commitTs, lockTtl: 1n, minCommitTs: tsZero,
     returnValues: true, checkExistence: true, lockOnlyIfExists: false, allowLockWithConflict: true, waitMs: 1_000,
@@ -77,16 +78,16 @@ export const txnRequests: { readonly [N in keyof TxnRequests]: readonly TxnReque
   GetSafeTs: [{ start: key, end: emptyBytes }],
   TellSafeTs: [{ sequence: 7, isAll: true, closedTs: startTs, changes: [{ regionId: regionId(7), term: 3, version: 2, index: 9, ts: commitTs, isOpen: true }] },
     { sequence: 8, isAll: false, closedTs: tsZero, changes: [] }],
-  KvReadIndex: [{ context, reads: [{ at, keys: [key, primary], isRange: false }, { at: bareAt, keys: [key, emptyBytes], isRange: true }] },
-    { context, reads: [] }],
+  KvReadIndex: [{ context, reads: [{ at, keys: [key, primary], isRange: false }, { at: bareAt, keys: [key, emptyBytes], isRange: true }],
+    obtainsTs: false }, { context, reads: [], obtainsTs: true }],
   ReportWaits: [{ regionId: regionId(7), isAll: true, began: [wait, wait], ended: [] }, { regionId: regionId(7), isAll: false, began: [], ended: [wait] }],
   ListLockWaits: [{ queuesMax: 100, waitersMax: 5 }],
 }
 
 export const txnResponses: { readonly [N in keyof TxnResponses]: readonly TxnResponses[N][] } = {
-  KvGet: [{ rows, commitTs: [startTs, commitTs], errors: [], keysRead: 2, statistics, waterfall: undefined },
+  KvGet: [{ rows, commitTs: [startTs, commitTs], errors: [], keysRead: 2, statistics, waterfall: undefined, readTs: startTs },
     { rows: noRows, commitTs: [], errors: keyErrors, keysRead: 11, statistics, waterfall: { totalMs: 0, stages: [], blocksRead: 1, versionsSkipped: 2 } }],
-  KvScan: [{ rows, commitTs: [], errors: [], resume: key, statistics },
+  KvScan: [{ rows, commitTs: [], errors: [], resume: key, statistics, readTs: startTs },
     { rows: noRows, commitTs: [], errors: keyErrors.slice(0, 1), resume: undefined, statistics }],
   KvPrewrite: [{ ...noErrors, minCommitTs: commitTs, onePcCommitTs: tsZero }, { errors: keyErrors, minCommitTs: tsZero, onePcCommitTs: tsMax }],
   KvPessimisticLock: [{ ...noErrors, locked: [{ exists: true, value: key, lockedWithConflictTs: commitTs },
@@ -109,7 +110,7 @@ export const txnResponses: { readonly [N in keyof TxnResponses]: readonly TxnRes
     { changes: noRows, next: commitTs, nextKey: emptyBytes, heldBy: undefined, alsoHeldBy: [] }],
   GetSafeTs: [{ safeTs: commitTs }, { safeTs: tsZero }],
   TellSafeTs: [{ doubted: [7, 8] }, { doubted: [] }],
-  KvReadIndex: [{ index: 7, blocked: [{ at: 1, errors: keyErrors }] }, { index: 0, blocked: [] }],
+  KvReadIndex: [{ index: 7, blocked: [{ at: 1, errors: keyErrors }], readTs: startTs }, { index: 0, blocked: [] }],
   ReportWaits: [{ deadlocks: [{ at: 1, chain: [wait, wait] }, { at: 3, chain: [] }] }, { deadlocks: [] }],
   ListLockWaits: [{ queues: [{ key, waiting: 12, waiters: [
     { txn: startTs, waitedMs: 1_500.5, waitForTxn: commitTs, tag: key }, { txn: commitTs, waitedMs: 0, waitForTxn: undefined, tag: undefined },

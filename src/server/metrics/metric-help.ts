@@ -3,6 +3,15 @@ import { metricAdvice } from './metric-advice.js'
 /** The description of each metric, by name without `karst_`. test/server/metrics/metrics.test.ts fails for a metric without one. */
 const sentences: Readonly<Record<string, string>> = {
   client_retry_seconds: 'Back-off before each retry of this client, by cause; 0 for an immediate retry.',
+  client_store_timestamps_total: 'Requests in which this client let a store obtain the timestamp, to save a round trip to PD.',
+  client_stale_snapshots_total: 'Snapshots with agoMs of 2 s or more, by where the time came from: the client\'s estimate, PD or a store.',
+  client_local_routes_total: 'Routes that this client got from a store in its own zone instead of from PD.',
+  client_route_reviews_total: 'Routes that this client fetched again to look for a nearer replica.',
+  client_forwarded_requests_total: 'Requests that this client sent through another node, by the kind of their target.',
+  txn_obtained_timestamps_total: 'Timestamps that the store requested from PD for clients\' requests, by outcome.',
+  transport_tunnels: 'Connections of clients that this node is relaying to another node.',
+  transport_tunnels_total: 'Requests of clients to relay a connection, by outcome.',
+  transport_tunnel_bytes_total: 'Bytes that this node relayed for clients, in both directions.',
   request_seconds: 'Latency from the arrival of a request to its response, by kind. KvWatch and KvPessimisticLock wait by design.',
   request_stage_seconds: 'Time that reads and writes spent in a stage, counting only those that entered it.',
   request_errors_total: 'Requests that returned an error, by error kind.',

@@ -383,7 +383,7 @@ export function writeHello(w: FrameWriter, v: Hello): number {
   const t = w.table(layouts.helloLayout)
   w.setU32(t + 52, v.protocolVersion)
   w.setBig(t + 4, v.clusterId)
-  w.setU8(t + 68, layouts.nodeRoleNumbers[v.role])
+  w.setU8(t + 76, layouts.nodeRoleNumbers[v.role])
   w.setU64(t + 12, v.nodeId)
   if (v.protocolVersionMax === undefined) w.absent(t, 12)
   else w.setU32(t + 56, v.protocolVersionMax)
@@ -399,6 +399,10 @@ export function writeHello(w: FrameWriter, v: Hello): number {
   else w.setU64(t + 36, v.newerIncarnation)
   if (v.pdGeneration === undefined) w.absent(t, 24)
   else w.setU64(t + 44, v.pdGeneration)
+  if (v.forwardTo === undefined) w.absent(t, 26)
+  else w.string(t + 68, v.forwardTo)
+  if (v.forwardedFor === undefined) w.absent(t, 28)
+  else w.string(t + 72, v.forwardedFor)
   return t
 }
 
@@ -416,6 +420,8 @@ export function readHello(r: BodyReader, t: number): Hello {
     incarnation: r.fieldU64OrNone(t, vt, 20) as never,
     newerIncarnation: r.fieldU64OrNone(t, vt, 22) as never,
     pdGeneration: r.fieldU64OrNone(t, vt, 24) as never,
+    forwardTo: r.stringOrNone(t, vt, 26),
+    forwardedFor: r.stringOrNone(t, vt, 28),
   }
 }
 
@@ -473,6 +479,10 @@ export function writePingResponse(w: FrameWriter, v: Responses['Ping']): number 
   w.setF64(t + 4, v.sentAtMs)
   if (v.wallMs === undefined) w.absent(t, 8)
   else w.setU64(t + 12, v.wallMs)
+  if (v.pdTime === undefined) w.absent(t, 10)
+  else w.setBig(t + 20, v.pdTime)
+  if (v.pdRoundTripMs === undefined) w.absent(t, 12)
+  else w.setU32(t + 32, v.pdRoundTripMs)
   return t
 }
 
@@ -481,6 +491,8 @@ export function readPingResponse(r: BodyReader, t: number): Responses['Ping'] {
   return {
     sentAtMs: r.fieldF64(t, vt, 6),
     wallMs: r.fieldU64OrNone(t, vt, 8) as never,
+    pdTime: r.fieldBigOrNone(t, vt, 10) as never,
+    pdRoundTripMs: r.fieldU32OrNone(t, vt, 12),
   }
 }
 
@@ -1353,6 +1365,20 @@ export function readPutStoreRequest(r: BodyReader, t: number): Requests['PutStor
     incarnation: r.fieldU64(t, vt, 8) as never,
     previous: r.u64s(t, vt, 10) as never,
     position: r.tableOrNone(t, vt, 12, readPdPosition),
+  }
+}
+
+export function writeGetStoresRequest(w: FrameWriter, v: Requests['GetStores']): number {
+  const t = w.table(layouts.getStoresRequestLayout)
+  if (v.allowsFollower === undefined) w.absent(t, 4)
+  else w.setU8(t + 4, v.allowsFollower ? 1 : 0)
+  return t
+}
+
+export function readGetStoresRequest(r: BodyReader, t: number): Requests['GetStores'] {
+  const vt = r.vtable(t)
+  return {
+    allowsFollower: r.fieldU8(t, vt, 4) !== 0,
   }
 }
 
@@ -3027,6 +3053,8 @@ export function writeKvGetRequest(w: FrameWriter, v: Requests['KvGet']): number 
   w.link(t + 4, writeRequestContext(w, v.context))
   w.link(t + 8, writeReadAt(w, v.at))
   blocks.writeKeys(w, t + 12, v.keys)
+  if (v.obtainsTs === undefined) w.absent(t, 10)
+  else w.setU8(t + 16, v.obtainsTs ? 1 : 0)
   return t
 }
 
@@ -3036,22 +3064,25 @@ export function readKvGetRequest(r: BodyReader, t: number): Requests['KvGet'] {
     context: readRequestContext(r, r.target(t, vt, 4)),
     at: readReadAt(r, r.target(t, vt, 6)),
     keys: blocks.readKeys(r, r.target(t, vt, 8))!,
+    obtainsTs: r.fieldU8(t, vt, 10) !== 0,
   }
 }
 
 export function writeKvGetResponse(w: FrameWriter, v: Responses['KvGet']): number {
   const t = w.table(layouts.kvGetResponseLayout)
   w.absent(t, 4)
-  blocks.writeRows(w, t + 8, v.rows)
-  txnBlocks.writeTimestamps(w, t + 12, v.commitTs)
+  blocks.writeRows(w, t + 16, v.rows)
+  txnBlocks.writeTimestamps(w, t + 20, v.commitTs)
   {
-    const list = w.offsetVector(t + 16, v.errors.length)
+    const list = w.offsetVector(t + 24, v.errors.length)
     for (let i = 0; i < v.errors.length; i++) w.link(list + i * 4, writeKeyError(w, v.errors[i]!))
   }
-  w.setU32(t + 20, v.keysRead)
-  w.link(t + 24, writeReadStatistics(w, v.statistics))
+  w.setU32(t + 28, v.keysRead)
+  w.link(t + 32, writeReadStatistics(w, v.statistics))
   if (v.waterfall === undefined) w.absent(t, 16)
-  else w.link(t + 28, writeWaterfall(w, v.waterfall))
+  else w.link(t + 36, writeWaterfall(w, v.waterfall))
+  if (v.readTs === undefined) w.absent(t, 18)
+  else w.setBig(t + 4, v.readTs)
   return t
 }
 
@@ -3064,6 +3095,7 @@ export function readKvGetResponse(r: BodyReader, t: number): Responses['KvGet'] 
     keysRead: r.fieldU32(t, vt, 12),
     statistics: readReadStatistics(r, r.target(t, vt, 14)),
     waterfall: r.tableOrNone(t, vt, 16, readWaterfall),
+    readTs: r.fieldBigOrNone(t, vt, 18) as never,
   }
 }
 
@@ -3077,6 +3109,8 @@ export function writeKvScanRequest(w: FrameWriter, v: Requests['KvScan']): numbe
   w.setU32(t + 20, v.rowsMax)
   w.setU8(t + 29, v.keysOnly ? 1 : 0)
   w.setU32(t + 24, v.sampleStep)
+  if (v.obtainsTs === undefined) w.absent(t, 20)
+  else w.setU8(t + 30, v.obtainsTs ? 1 : 0)
   return t
 }
 
@@ -3091,21 +3125,24 @@ export function readKvScanRequest(r: BodyReader, t: number): Requests['KvScan'] 
     rowsMax: r.fieldU32(t, vt, 14),
     keysOnly: r.fieldU8(t, vt, 16) !== 0,
     sampleStep: r.fieldU32(t, vt, 18),
+    obtainsTs: r.fieldU8(t, vt, 20) !== 0,
   }
 }
 
 export function writeKvScanResponse(w: FrameWriter, v: Responses['KvScan']): number {
   const t = w.table(layouts.kvScanResponseLayout)
   w.absent(t, 4)
-  blocks.writeRows(w, t + 8, v.rows)
-  txnBlocks.writeTimestamps(w, t + 12, v.commitTs)
+  blocks.writeRows(w, t + 16, v.rows)
+  txnBlocks.writeTimestamps(w, t + 20, v.commitTs)
   {
-    const list = w.offsetVector(t + 16, v.errors.length)
+    const list = w.offsetVector(t + 24, v.errors.length)
     for (let i = 0; i < v.errors.length; i++) w.link(list + i * 4, writeKeyError(w, v.errors[i]!))
   }
   if (v.resume === undefined) w.absent(t, 12)
-  else w.bytes(t + 20, v.resume)
-  w.link(t + 24, writeReadStatistics(w, v.statistics))
+  else w.bytes(t + 28, v.resume)
+  w.link(t + 32, writeReadStatistics(w, v.statistics))
+  if (v.readTs === undefined) w.absent(t, 16)
+  else w.setBig(t + 4, v.readTs)
   return t
 }
 
@@ -3117,6 +3154,7 @@ export function readKvScanResponse(r: BodyReader, t: number): Responses['KvScan'
     errors: r.tables(t, vt, 10, readKeyError),
     resume: r.bytesOrNone(t, vt, 12),
     statistics: readReadStatistics(r, r.target(t, vt, 14)),
+    readTs: r.fieldBigOrNone(t, vt, 16) as never,
   }
 }
 
@@ -3141,6 +3179,8 @@ export function writeKvPrewriteRequest(w: FrameWriter, v: Requests['KvPrewrite']
   w.setBig(t + 60, v.txnSource)
   if (v.waitMs === undefined) w.absent(t, 36)
   else w.setU32(t + 84, v.waitMs)
+  if (v.obtainsTs === undefined) w.absent(t, 38)
+  else w.setU8(t + 92, v.obtainsTs ? 1 : 0)
   return t
 }
 
@@ -3164,6 +3204,7 @@ export function readKvPrewriteRequest(r: BodyReader, t: number): Requests['KvPre
     tryOnePc: r.fieldU8(t, vt, 32) !== 0,
     txnSource: r.fieldBig(t, vt, 34) as never,
     waitMs: r.fieldU32OrNone(t, vt, 36),
+    obtainsTs: r.fieldU8(t, vt, 38) !== 0,
   }
 }
 
@@ -3891,6 +3932,8 @@ export function writeKvReadIndexRequest(w: FrameWriter, v: Requests['KvReadIndex
     const list = w.offsetVector(t + 8, v.reads.length)
     for (let i = 0; i < v.reads.length; i++) w.link(list + i * 4, writeReplicaRead(w, v.reads[i]!))
   }
+  if (v.obtainsTs === undefined) w.absent(t, 8)
+  else w.setU8(t + 12, v.obtainsTs ? 1 : 0)
   return t
 }
 
@@ -3899,6 +3942,7 @@ export function readKvReadIndexRequest(r: BodyReader, t: number): Requests['KvRe
   return {
     context: readRequestContext(r, r.target(t, vt, 4)),
     reads: r.tables(t, vt, 6, readReplicaRead),
+    obtainsTs: r.fieldU8(t, vt, 8) !== 0,
   }
 }
 
@@ -3925,9 +3969,11 @@ export function writeKvReadIndexResponse(w: FrameWriter, v: Responses['KvReadInd
   w.absent(t, 4)
   w.setU64(t + 4, v.index)
   {
-    const list = w.offsetVector(t + 16, v.blocked.length)
+    const list = w.offsetVector(t + 24, v.blocked.length)
     for (let i = 0; i < v.blocked.length; i++) w.link(list + i * 4, writeBlockedRead(w, v.blocked[i]!))
   }
+  if (v.readTs === undefined) w.absent(t, 10)
+  else w.setBig(t + 12, v.readTs)
   return t
 }
 
@@ -3936,6 +3982,7 @@ export function readKvReadIndexResponse(r: BodyReader, t: number): Responses['Kv
   return {
     index: r.fieldU64(t, vt, 6) as never,
     blocked: r.tables(t, vt, 8, readBlockedRead),
+    readTs: r.fieldBigOrNone(t, vt, 10) as never,
   }
 }
 
@@ -4682,8 +4729,8 @@ export const rpcCodecs: { readonly [N in RpcName]: RpcCodec<N> } = {
   },
   GetStores: {
     name: 'GetStores', kind: 69,
-    requestLayout: layouts.emptyLayout, responseLayout: layouts.storesResponseLayout,
-    writeRequest: writeEmpty, readRequest: readEmpty,
+    requestLayout: layouts.getStoresRequestLayout, responseLayout: layouts.storesResponseLayout,
+    writeRequest: writeGetStoresRequest, readRequest: readGetStoresRequest,
     writeResponse: writeStoresResponse, readResponse: readStoresResponse,
   },
   StoreHeartbeat: {

@@ -1072,8 +1072,22 @@ pdGeneration():bigint|null {
   return offset ? this.bb!.readUint64(this.bb_pos + offset) : null;
 }
 
+forwardTo():string|null
+forwardTo(optionalEncoding:flatbuffers.Encoding):string|Uint8Array|null
+forwardTo(optionalEncoding?:any):string|Uint8Array|null {
+  const offset = this.bb!.__offset(this.bb_pos, 26);
+  return offset ? this.bb!.__string(this.bb_pos + offset, optionalEncoding) : null;
+}
+
+forwardedFor():string|null
+forwardedFor(optionalEncoding:flatbuffers.Encoding):string|Uint8Array|null
+forwardedFor(optionalEncoding?:any):string|Uint8Array|null {
+  const offset = this.bb!.__offset(this.bb_pos, 28);
+  return offset ? this.bb!.__string(this.bb_pos + offset, optionalEncoding) : null;
+}
+
 static startHello(builder:flatbuffers.Builder) {
-  builder.startObject(11);
+  builder.startObject(13);
 }
 
 static addProtocolVersion(builder:flatbuffers.Builder, protocolVersion:number) {
@@ -1144,12 +1158,20 @@ static addPdGeneration(builder:flatbuffers.Builder, pdGeneration:bigint) {
   builder.addFieldInt64(10, pdGeneration, BigInt(0));
 }
 
+static addForwardTo(builder:flatbuffers.Builder, forwardToOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(11, forwardToOffset, 0);
+}
+
+static addForwardedFor(builder:flatbuffers.Builder, forwardedForOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(12, forwardedForOffset, 0);
+}
+
 static endHello(builder:flatbuffers.Builder):flatbuffers.Offset {
   const offset = builder.endObject();
   return offset;
 }
 
-static createHello(builder:flatbuffers.Builder, protocolVersion:number, clusterId:bigint, role:NodeRole, nodeId:bigint, protocolVersionMax:number|null, features:bigint|null, nonceOffset:flatbuffers.Offset, proofOffset:flatbuffers.Offset, incarnation:bigint|null, newerIncarnation:bigint|null, pdGeneration:bigint|null):flatbuffers.Offset {
+static createHello(builder:flatbuffers.Builder, protocolVersion:number, clusterId:bigint, role:NodeRole, nodeId:bigint, protocolVersionMax:number|null, features:bigint|null, nonceOffset:flatbuffers.Offset, proofOffset:flatbuffers.Offset, incarnation:bigint|null, newerIncarnation:bigint|null, pdGeneration:bigint|null, forwardToOffset:flatbuffers.Offset, forwardedForOffset:flatbuffers.Offset):flatbuffers.Offset {
   Hello.startHello(builder);
   Hello.addProtocolVersion(builder, protocolVersion);
   Hello.addClusterId(builder, clusterId);
@@ -1167,6 +1189,8 @@ static createHello(builder:flatbuffers.Builder, protocolVersion:number, clusterI
     Hello.addNewerIncarnation(builder, newerIncarnation);
   if (pdGeneration !== null)
     Hello.addPdGeneration(builder, pdGeneration);
+  Hello.addForwardTo(builder, forwardToOffset);
+  Hello.addForwardedFor(builder, forwardedForOffset);
   return Hello.endHello(builder);
 }
 
@@ -1435,8 +1459,18 @@ wallMs():bigint|null {
   return offset ? this.bb!.readUint64(this.bb_pos + offset) : null;
 }
 
+pdTime():bigint|null {
+  const offset = this.bb!.__offset(this.bb_pos, 10);
+  return offset ? this.bb!.readUint64(this.bb_pos + offset) : null;
+}
+
+pdRoundTripMs():number|null {
+  const offset = this.bb!.__offset(this.bb_pos, 12);
+  return offset ? this.bb!.readUint32(this.bb_pos + offset) : null;
+}
+
 static startPingResponse(builder:flatbuffers.Builder) {
-  builder.startObject(3);
+  builder.startObject(5);
 }
 
 static addError(builder:flatbuffers.Builder, errorOffset:flatbuffers.Offset) {
@@ -1451,17 +1485,29 @@ static addWallMs(builder:flatbuffers.Builder, wallMs:bigint) {
   builder.addFieldInt64(2, wallMs, BigInt(0));
 }
 
+static addPdTime(builder:flatbuffers.Builder, pdTime:bigint) {
+  builder.addFieldInt64(3, pdTime, BigInt(0));
+}
+
+static addPdRoundTripMs(builder:flatbuffers.Builder, pdRoundTripMs:number) {
+  builder.addFieldInt32(4, pdRoundTripMs, 0);
+}
+
 static endPingResponse(builder:flatbuffers.Builder):flatbuffers.Offset {
   const offset = builder.endObject();
   return offset;
 }
 
-static createPingResponse(builder:flatbuffers.Builder, errorOffset:flatbuffers.Offset, sentAtMs:number, wallMs:bigint|null):flatbuffers.Offset {
+static createPingResponse(builder:flatbuffers.Builder, errorOffset:flatbuffers.Offset, sentAtMs:number, wallMs:bigint|null, pdTime:bigint|null, pdRoundTripMs:number|null):flatbuffers.Offset {
   PingResponse.startPingResponse(builder);
   PingResponse.addError(builder, errorOffset);
   PingResponse.addSentAtMs(builder, sentAtMs);
   if (wallMs !== null)
     PingResponse.addWallMs(builder, wallMs);
+  if (pdTime !== null)
+    PingResponse.addPdTime(builder, pdTime);
+  if (pdRoundTripMs !== null)
+    PingResponse.addPdRoundTripMs(builder, pdRoundTripMs);
   return PingResponse.endPingResponse(builder);
 }
 

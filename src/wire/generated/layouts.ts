@@ -385,7 +385,7 @@ export const emptyResponseLayout: Layout = {
 }
 
 export const helloLayout: Layout = {
-  name: 'Hello', isResponse: false, tableBytes: 72, vtable: [26, 72, 52, 4, 68, 12, 56, 20, 60, 64, 28, 36, 44],
+  name: 'Hello', isResponse: false, tableBytes: 80, vtable: [30, 80, 52, 4, 76, 12, 56, 20, 60, 64, 28, 36, 44, 68, 72],
   fields: [
     { path: 'protocolVersion', slot: 4, bytes: 4, kind: FieldKind.U32, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'clusterId', slot: 6, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
@@ -398,6 +398,8 @@ export const helloLayout: Layout = {
     { path: 'incarnation', slot: 20, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'newerIncarnation', slot: 22, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'pdGeneration', slot: 24, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'forwardTo', slot: 26, bytes: 4, kind: FieldKind.String, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'forwardedFor', slot: 28, bytes: 4, kind: FieldKind.String, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 
@@ -429,11 +431,13 @@ export const pingRequestLayout: Layout = {
 }
 
 export const pingResponseLayout: Layout = {
-  name: 'PingResponse', isResponse: true, tableBytes: 24, vtable: [10, 24, 20, 4, 12],
+  name: 'PingResponse', isResponse: true, tableBytes: 36, vtable: [14, 36, 28, 4, 12, 20, 32],
   fields: [
     { path: 'error', slot: 4, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => serverErrorLayout },
     { path: 'sentAtMs', slot: 6, bytes: 8, kind: FieldKind.F64, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'wallMs', slot: 8, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'pdTime', slot: 10, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'pdRoundTripMs', slot: 12, bytes: 4, kind: FieldKind.U32, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 
@@ -870,6 +874,13 @@ export const putStoreRequestLayout: Layout = {
     { path: 'incarnation', slot: 8, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'previous', slot: 10, bytes: 4, kind: FieldKind.U64s, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'position', slot: 12, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => pdPositionLayout },
+  ],
+}
+
+export const getStoresRequestLayout: Layout = {
+  name: 'GetStoresRequest', isResponse: false, tableBytes: 8, vtable: [6, 8, 4],
+  fields: [
+    { path: 'allowsFollower', slot: 4, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 
@@ -1690,16 +1701,17 @@ export const readStatisticsLayout: Layout = {
 }
 
 export const kvGetRequestLayout: Layout = {
-  name: 'KvGetRequest', isResponse: false, tableBytes: 16, vtable: [10, 16, 4, 8, 12],
+  name: 'KvGetRequest', isResponse: false, tableBytes: 20, vtable: [12, 20, 4, 8, 12, 16],
   fields: [
     { path: 'context', slot: 4, bytes: 4, kind: FieldKind.Table, required: true, names: undefined, struct: undefined, table: () => requestContextLayout },
     { path: 'at', slot: 6, bytes: 4, kind: FieldKind.Table, required: true, names: undefined, struct: undefined, table: () => readAtLayout },
     { path: 'keys', slot: 8, bytes: 4, kind: FieldKind.Bytes, required: true, names: undefined, struct: undefined, table: undefined },
+    { path: 'obtainsTs', slot: 10, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 
 export const kvGetResponseLayout: Layout = {
-  name: 'KvGetResponse', isResponse: true, tableBytes: 32, vtable: [18, 32, 4, 8, 12, 16, 20, 24, 28],
+  name: 'KvGetResponse', isResponse: true, tableBytes: 40, vtable: [20, 40, 12, 16, 20, 24, 28, 32, 36, 4],
   fields: [
     { path: 'error', slot: 4, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => serverErrorLayout },
     { path: 'rows', slot: 6, bytes: 4, kind: FieldKind.Bytes, required: true, names: undefined, struct: undefined, table: undefined },
@@ -1708,11 +1720,12 @@ export const kvGetResponseLayout: Layout = {
     { path: 'keysRead', slot: 12, bytes: 4, kind: FieldKind.U32, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'statistics', slot: 14, bytes: 4, kind: FieldKind.Table, required: true, names: undefined, struct: undefined, table: () => readStatisticsLayout },
     { path: 'waterfall', slot: 16, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => waterfallLayout },
+    { path: 'readTs', slot: 18, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 
 export const kvScanRequestLayout: Layout = {
-  name: 'KvScanRequest', isResponse: false, tableBytes: 32, vtable: [20, 32, 4, 8, 12, 16, 28, 20, 29, 24],
+  name: 'KvScanRequest', isResponse: false, tableBytes: 32, vtable: [22, 32, 4, 8, 12, 16, 28, 20, 29, 24, 30],
   fields: [
     { path: 'context', slot: 4, bytes: 4, kind: FieldKind.Table, required: true, names: undefined, struct: undefined, table: () => requestContextLayout },
     { path: 'at', slot: 6, bytes: 4, kind: FieldKind.Table, required: true, names: undefined, struct: undefined, table: () => readAtLayout },
@@ -1722,11 +1735,12 @@ export const kvScanRequestLayout: Layout = {
     { path: 'rowsMax', slot: 14, bytes: 4, kind: FieldKind.U32, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'keysOnly', slot: 16, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'sampleStep', slot: 18, bytes: 4, kind: FieldKind.U32, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'obtainsTs', slot: 20, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 
 export const kvScanResponseLayout: Layout = {
-  name: 'KvScanResponse', isResponse: true, tableBytes: 28, vtable: [16, 28, 4, 8, 12, 16, 20, 24],
+  name: 'KvScanResponse', isResponse: true, tableBytes: 36, vtable: [18, 36, 12, 16, 20, 24, 28, 32, 4],
   fields: [
     { path: 'error', slot: 4, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => serverErrorLayout },
     { path: 'rows', slot: 6, bytes: 4, kind: FieldKind.Bytes, required: true, names: undefined, struct: undefined, table: undefined },
@@ -1734,11 +1748,12 @@ export const kvScanResponseLayout: Layout = {
     { path: 'errors', slot: 10, bytes: 4, kind: FieldKind.Tables, required: false, names: undefined, struct: undefined, table: () => keyErrorLayout },
     { path: 'resume', slot: 12, bytes: 4, kind: FieldKind.Bytes, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'statistics', slot: 14, bytes: 4, kind: FieldKind.Table, required: true, names: undefined, struct: undefined, table: () => readStatisticsLayout },
+    { path: 'readTs', slot: 16, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 
 export const kvPrewriteRequestLayout: Layout = {
-  name: 'KvPrewriteRequest', isResponse: false, tableBytes: 92, vtable: [38, 92, 68, 72, 76, 4, 12, 88, 89, 90, 20, 28, 36, 44, 52, 80, 91, 60, 84],
+  name: 'KvPrewriteRequest', isResponse: false, tableBytes: 96, vtable: [40, 96, 68, 72, 76, 4, 12, 88, 89, 90, 20, 28, 36, 44, 52, 80, 91, 60, 84, 92],
   fields: [
     { path: 'context', slot: 4, bytes: 4, kind: FieldKind.Table, required: true, names: undefined, struct: undefined, table: () => requestContextLayout },
     { path: 'mutations', slot: 6, bytes: 4, kind: FieldKind.Bytes, required: true, names: undefined, struct: undefined, table: undefined },
@@ -1757,6 +1772,7 @@ export const kvPrewriteRequestLayout: Layout = {
     { path: 'tryOnePc', slot: 32, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'txnSource', slot: 34, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'waitMs', slot: 36, bytes: 4, kind: FieldKind.U32, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'obtainsTs', slot: 38, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 
@@ -2113,10 +2129,11 @@ export const replicaReadLayout: Layout = {
 }
 
 export const kvReadIndexRequestLayout: Layout = {
-  name: 'KvReadIndexRequest', isResponse: false, tableBytes: 12, vtable: [8, 12, 4, 8],
+  name: 'KvReadIndexRequest', isResponse: false, tableBytes: 16, vtable: [10, 16, 4, 8, 12],
   fields: [
     { path: 'context', slot: 4, bytes: 4, kind: FieldKind.Table, required: true, names: undefined, struct: undefined, table: () => requestContextLayout },
     { path: 'reads', slot: 6, bytes: 4, kind: FieldKind.Tables, required: false, names: undefined, struct: undefined, table: () => replicaReadLayout },
+    { path: 'obtainsTs', slot: 8, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 
@@ -2129,11 +2146,12 @@ export const blockedReadLayout: Layout = {
 }
 
 export const kvReadIndexResponseLayout: Layout = {
-  name: 'KvReadIndexResponse', isResponse: true, tableBytes: 20, vtable: [10, 20, 12, 4, 16],
+  name: 'KvReadIndexResponse', isResponse: true, tableBytes: 28, vtable: [12, 28, 20, 4, 24, 12],
   fields: [
     { path: 'error', slot: 4, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => serverErrorLayout },
     { path: 'index', slot: 6, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'blocked', slot: 8, bytes: 4, kind: FieldKind.Tables, required: false, names: undefined, struct: undefined, table: () => blockedReadLayout },
+    { path: 'readTs', slot: 10, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 

@@ -2125,6 +2125,58 @@ static deserialize(buffer: Uint8Array):PutStoreRequest {
 }
 }
 
+export class GetStoresRequest {
+  bb: flatbuffers.ByteBuffer|null = null;
+  bb_pos = 0;
+  __init(i:number, bb:flatbuffers.ByteBuffer):GetStoresRequest {
+  this.bb_pos = i;
+  this.bb = bb;
+  return this;
+}
+
+static getRootAsGetStoresRequest(bb:flatbuffers.ByteBuffer, obj?:GetStoresRequest):GetStoresRequest {
+  return (obj || new GetStoresRequest()).__init(bb.readInt32(bb.position()) + bb.position(), bb);
+}
+
+static getSizePrefixedRootAsGetStoresRequest(bb:flatbuffers.ByteBuffer, obj?:GetStoresRequest):GetStoresRequest {
+  bb.setPosition(bb.position() + flatbuffers.SIZE_PREFIX_LENGTH);
+  return (obj || new GetStoresRequest()).__init(bb.readInt32(bb.position()) + bb.position(), bb);
+}
+
+allowsFollower():boolean|null {
+  const offset = this.bb!.__offset(this.bb_pos, 4);
+  return offset ? !!this.bb!.readInt8(this.bb_pos + offset) : null;
+}
+
+static startGetStoresRequest(builder:flatbuffers.Builder) {
+  builder.startObject(1);
+}
+
+static addAllowsFollower(builder:flatbuffers.Builder, allowsFollower:boolean) {
+  builder.addFieldInt8(0, +allowsFollower, 0);
+}
+
+static endGetStoresRequest(builder:flatbuffers.Builder):flatbuffers.Offset {
+  const offset = builder.endObject();
+  return offset;
+}
+
+static createGetStoresRequest(builder:flatbuffers.Builder, allowsFollower:boolean|null):flatbuffers.Offset {
+  GetStoresRequest.startGetStoresRequest(builder);
+  if (allowsFollower !== null)
+    GetStoresRequest.addAllowsFollower(builder, allowsFollower);
+  return GetStoresRequest.endGetStoresRequest(builder);
+}
+
+serialize():Uint8Array {
+  return this.bb!.bytes();
+}
+
+static deserialize(buffer: Uint8Array):GetStoresRequest {
+  return GetStoresRequest.getRootAsGetStoresRequest(new flatbuffers.ByteBuffer(buffer))
+}
+}
+
 export class StoresResponse {
   bb: flatbuffers.ByteBuffer|null = null;
   bb_pos = 0;

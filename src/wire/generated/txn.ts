@@ -893,8 +893,13 @@ keysArray():Uint8Array|null {
   return offset ? new Uint8Array(this.bb!.bytes().buffer, this.bb!.bytes().byteOffset + this.bb!.__vector(this.bb_pos + offset), this.bb!.__vector_len(this.bb_pos + offset)) : null;
 }
 
+obtainsTs():boolean|null {
+  const offset = this.bb!.__offset(this.bb_pos, 10);
+  return offset ? !!this.bb!.readInt8(this.bb_pos + offset) : null;
+}
+
 static startKvGetRequest(builder:flatbuffers.Builder) {
-  builder.startObject(3);
+  builder.startObject(4);
 }
 
 static addContext(builder:flatbuffers.Builder, contextOffset:flatbuffers.Offset) {
@@ -919,6 +924,10 @@ static createKeysVector(builder:flatbuffers.Builder, data:number[]|Uint8Array):f
 
 static startKeysVector(builder:flatbuffers.Builder, numElems:number) {
   builder.startVector(1, numElems, 1);
+}
+
+static addObtainsTs(builder:flatbuffers.Builder, obtainsTs:boolean) {
+  builder.addFieldInt8(3, +obtainsTs, 0);
 }
 
 static endKvGetRequest(builder:flatbuffers.Builder):flatbuffers.Offset {
@@ -1016,8 +1025,13 @@ waterfall(obj?:Waterfall):Waterfall|null {
   return offset ? (obj || new Waterfall()).__init(this.bb!.__indirect(this.bb_pos + offset), this.bb!) : null;
 }
 
+readTs():bigint|null {
+  const offset = this.bb!.__offset(this.bb_pos, 18);
+  return offset ? this.bb!.readUint64(this.bb_pos + offset) : null;
+}
+
 static startKvGetResponse(builder:flatbuffers.Builder) {
-  builder.startObject(7);
+  builder.startObject(8);
 }
 
 static addError(builder:flatbuffers.Builder, errorOffset:flatbuffers.Offset) {
@@ -1082,6 +1096,10 @@ static addStatistics(builder:flatbuffers.Builder, statisticsOffset:flatbuffers.O
 
 static addWaterfall(builder:flatbuffers.Builder, waterfallOffset:flatbuffers.Offset) {
   builder.addFieldOffset(6, waterfallOffset, 0);
+}
+
+static addReadTs(builder:flatbuffers.Builder, readTs:bigint) {
+  builder.addFieldInt64(7, readTs, BigInt(0));
 }
 
 static endKvGetResponse(builder:flatbuffers.Builder):flatbuffers.Offset {
@@ -1179,8 +1197,13 @@ sampleStep():number {
   return offset ? this.bb!.readUint32(this.bb_pos + offset) : 0;
 }
 
+obtainsTs():boolean|null {
+  const offset = this.bb!.__offset(this.bb_pos, 20);
+  return offset ? !!this.bb!.readInt8(this.bb_pos + offset) : null;
+}
+
 static startKvScanRequest(builder:flatbuffers.Builder) {
-  builder.startObject(8);
+  builder.startObject(9);
 }
 
 static addContext(builder:flatbuffers.Builder, contextOffset:flatbuffers.Offset) {
@@ -1237,6 +1260,10 @@ static addKeysOnly(builder:flatbuffers.Builder, keysOnly:boolean) {
 
 static addSampleStep(builder:flatbuffers.Builder, sampleStep:number) {
   builder.addFieldInt32(7, sampleStep, 0);
+}
+
+static addObtainsTs(builder:flatbuffers.Builder, obtainsTs:boolean) {
+  builder.addFieldInt8(8, +obtainsTs, 0);
 }
 
 static endKvScanRequest(builder:flatbuffers.Builder):flatbuffers.Offset {
@@ -1338,8 +1365,13 @@ statistics(obj?:ReadStatistics):ReadStatistics|null {
   return offset ? (obj || new ReadStatistics()).__init(this.bb!.__indirect(this.bb_pos + offset), this.bb!) : null;
 }
 
+readTs():bigint|null {
+  const offset = this.bb!.__offset(this.bb_pos, 16);
+  return offset ? this.bb!.readUint64(this.bb_pos + offset) : null;
+}
+
 static startKvScanResponse(builder:flatbuffers.Builder) {
-  builder.startObject(6);
+  builder.startObject(7);
 }
 
 static addError(builder:flatbuffers.Builder, errorOffset:flatbuffers.Offset) {
@@ -1412,6 +1444,10 @@ static startResumeVector(builder:flatbuffers.Builder, numElems:number) {
 
 static addStatistics(builder:flatbuffers.Builder, statisticsOffset:flatbuffers.Offset) {
   builder.addFieldOffset(5, statisticsOffset, 0);
+}
+
+static addReadTs(builder:flatbuffers.Builder, readTs:bigint) {
+  builder.addFieldInt64(6, readTs, BigInt(0));
 }
 
 static endKvScanResponse(builder:flatbuffers.Builder):flatbuffers.Offset {
@@ -1564,8 +1600,13 @@ waitMs():number|null {
   return offset ? this.bb!.readUint32(this.bb_pos + offset) : null;
 }
 
+obtainsTs():boolean|null {
+  const offset = this.bb!.__offset(this.bb_pos, 38);
+  return offset ? !!this.bb!.readInt8(this.bb_pos + offset) : null;
+}
+
 static startKvPrewriteRequest(builder:flatbuffers.Builder) {
-  builder.startObject(17);
+  builder.startObject(18);
 }
 
 static addContext(builder:flatbuffers.Builder, contextOffset:flatbuffers.Offset) {
@@ -1672,6 +1713,10 @@ static addWaitMs(builder:flatbuffers.Builder, waitMs:number) {
   builder.addFieldInt32(16, waitMs, 0);
 }
 
+static addObtainsTs(builder:flatbuffers.Builder, obtainsTs:boolean) {
+  builder.addFieldInt8(17, +obtainsTs, 0);
+}
+
 static endKvPrewriteRequest(builder:flatbuffers.Builder):flatbuffers.Offset {
   const offset = builder.endObject();
   builder.requiredField(offset, 4) // context
@@ -1679,7 +1724,7 @@ static endKvPrewriteRequest(builder:flatbuffers.Builder):flatbuffers.Offset {
   return offset;
 }
 
-static createKvPrewriteRequest(builder:flatbuffers.Builder, contextOffset:flatbuffers.Offset, mutationsOffset:flatbuffers.Offset, primaryOffset:flatbuffers.Offset, startTs:bigint, forUpdateTs:bigint, skipConstraintCheck:boolean, isRetryRequest:boolean, assertionLevel:AssertionLevel, generation:bigint, lockTtl:bigint, txnSize:bigint, minCommitTs:bigint, maxCommitTs:bigint, secondariesOffset:flatbuffers.Offset, tryOnePc:boolean, txnSource:bigint, waitMs:number|null):flatbuffers.Offset {
+static createKvPrewriteRequest(builder:flatbuffers.Builder, contextOffset:flatbuffers.Offset, mutationsOffset:flatbuffers.Offset, primaryOffset:flatbuffers.Offset, startTs:bigint, forUpdateTs:bigint, skipConstraintCheck:boolean, isRetryRequest:boolean, assertionLevel:AssertionLevel, generation:bigint, lockTtl:bigint, txnSize:bigint, minCommitTs:bigint, maxCommitTs:bigint, secondariesOffset:flatbuffers.Offset, tryOnePc:boolean, txnSource:bigint, waitMs:number|null, obtainsTs:boolean|null):flatbuffers.Offset {
   KvPrewriteRequest.startKvPrewriteRequest(builder);
   KvPrewriteRequest.addContext(builder, contextOffset);
   KvPrewriteRequest.addMutations(builder, mutationsOffset);
@@ -1699,6 +1744,8 @@ static createKvPrewriteRequest(builder:flatbuffers.Builder, contextOffset:flatbu
   KvPrewriteRequest.addTxnSource(builder, txnSource);
   if (waitMs !== null)
     KvPrewriteRequest.addWaitMs(builder, waitMs);
+  if (obtainsTs !== null)
+    KvPrewriteRequest.addObtainsTs(builder, obtainsTs);
   return KvPrewriteRequest.endKvPrewriteRequest(builder);
 }
 
@@ -5520,8 +5567,13 @@ readsLength():number {
   return offset ? this.bb!.__vector_len(this.bb_pos + offset) : 0;
 }
 
+obtainsTs():boolean|null {
+  const offset = this.bb!.__offset(this.bb_pos, 8);
+  return offset ? !!this.bb!.readInt8(this.bb_pos + offset) : null;
+}
+
 static startKvReadIndexRequest(builder:flatbuffers.Builder) {
-  builder.startObject(2);
+  builder.startObject(3);
 }
 
 static addContext(builder:flatbuffers.Builder, contextOffset:flatbuffers.Offset) {
@@ -5544,16 +5596,22 @@ static startReadsVector(builder:flatbuffers.Builder, numElems:number) {
   builder.startVector(4, numElems, 4);
 }
 
+static addObtainsTs(builder:flatbuffers.Builder, obtainsTs:boolean) {
+  builder.addFieldInt8(2, +obtainsTs, 0);
+}
+
 static endKvReadIndexRequest(builder:flatbuffers.Builder):flatbuffers.Offset {
   const offset = builder.endObject();
   builder.requiredField(offset, 4) // context
   return offset;
 }
 
-static createKvReadIndexRequest(builder:flatbuffers.Builder, contextOffset:flatbuffers.Offset, readsOffset:flatbuffers.Offset):flatbuffers.Offset {
+static createKvReadIndexRequest(builder:flatbuffers.Builder, contextOffset:flatbuffers.Offset, readsOffset:flatbuffers.Offset, obtainsTs:boolean|null):flatbuffers.Offset {
   KvReadIndexRequest.startKvReadIndexRequest(builder);
   KvReadIndexRequest.addContext(builder, contextOffset);
   KvReadIndexRequest.addReads(builder, readsOffset);
+  if (obtainsTs !== null)
+    KvReadIndexRequest.addObtainsTs(builder, obtainsTs);
   return KvReadIndexRequest.endKvReadIndexRequest(builder);
 }
 
@@ -5682,8 +5740,13 @@ blockedLength():number {
   return offset ? this.bb!.__vector_len(this.bb_pos + offset) : 0;
 }
 
+readTs():bigint|null {
+  const offset = this.bb!.__offset(this.bb_pos, 10);
+  return offset ? this.bb!.readUint64(this.bb_pos + offset) : null;
+}
+
 static startKvReadIndexResponse(builder:flatbuffers.Builder) {
-  builder.startObject(3);
+  builder.startObject(4);
 }
 
 static addError(builder:flatbuffers.Builder, errorOffset:flatbuffers.Offset) {
@@ -5710,16 +5773,22 @@ static startBlockedVector(builder:flatbuffers.Builder, numElems:number) {
   builder.startVector(4, numElems, 4);
 }
 
+static addReadTs(builder:flatbuffers.Builder, readTs:bigint) {
+  builder.addFieldInt64(3, readTs, BigInt(0));
+}
+
 static endKvReadIndexResponse(builder:flatbuffers.Builder):flatbuffers.Offset {
   const offset = builder.endObject();
   return offset;
 }
 
-static createKvReadIndexResponse(builder:flatbuffers.Builder, errorOffset:flatbuffers.Offset, index:bigint, blockedOffset:flatbuffers.Offset):flatbuffers.Offset {
+static createKvReadIndexResponse(builder:flatbuffers.Builder, errorOffset:flatbuffers.Offset, index:bigint, blockedOffset:flatbuffers.Offset, readTs:bigint|null):flatbuffers.Offset {
   KvReadIndexResponse.startKvReadIndexResponse(builder);
   KvReadIndexResponse.addError(builder, errorOffset);
   KvReadIndexResponse.addIndex(builder, index);
   KvReadIndexResponse.addBlocked(builder, blockedOffset);
+  if (readTs !== null)
+    KvReadIndexResponse.addReadTs(builder, readTs);
   return KvReadIndexResponse.endKvReadIndexResponse(builder);
 }
 
