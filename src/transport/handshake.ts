@@ -140,7 +140,7 @@ export class AcceptorHandshake {
     this.#ours = ours
     if (theirs.role === 'client') {
       this.#isDone = true
-      return { answer: ours }
+      return { answer: theirs.forwardedFor === undefined ? ours : { ...ours, forwardedFor: theirs.forwardedFor } }
     }
     if (!hasNonce(theirs)) return refuse(noProof(theirs))
     const newerIncarnation = this.#newerThan(theirs)
@@ -194,6 +194,7 @@ export class DiallerHandshake {
     const ours = this.greeting
     const mismatch = helloMismatch(ours, theirs)
     if (mismatch !== undefined) return refuse(mismatch)
+    if (ours.forwardTo !== undefined && theirs.forwardedFor === undefined) return refuse(`${nameOf(theirs)} is too old to forward`)
     this.#theirs = theirs
     if (ours.nonce === undefined || this.#secret === undefined) return { proof: undefined }
     if (theirs.role === 'client' || !hasNonce(theirs) || theirs.proof === undefined) return refuse(noProof(theirs))

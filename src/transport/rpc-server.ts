@@ -15,6 +15,7 @@ import type { ServerBudgets } from './limits.js'
 import { ServerConnection } from './server-connection.js'
 import { damageCounter } from './server-parts.js'
 import type { ServerParts } from './server-parts.js'
+import { Tunnels } from './tunnel.js'
 import { Turns } from './turns.js'
 import { UnfinishedFrames } from './unfinished.js'
 import { WorkClock } from './work-clock.js'
@@ -36,6 +37,8 @@ export interface RpcServerOptions {
   /** Receives Raft messages from other nodes; the bytes are owned. Without it, Raft frames are refused. */
   readonly onRaft?: ((envelope: RaftEnvelope) => void) | undefined
   readonly budgets?: ServerBudgets | undefined
+  /** Whether a client's connection may be relayed to this address. Default: to none. */
+  readonly forwardsTo?: ((address: string) => boolean) | undefined
 }
 
 export interface RpcServer {
@@ -96,6 +99,7 @@ class Server implements RpcServer {
     this.#parts = {
       env: options.env, hello: () => joining(options.hello()), secret: options.secret, bearers: options.bearers, handlers: options.handlers,
       onRaft: options.onRaft, budgets, counters: this.#counters, turns: this.#turns, room: this.#room, held: this.#held,
+      tunnels: new Tunnels(options.env, options.forwardsTo ?? (() => false)),
       unfinished: this.#unfinished, requests: new Quota(budgets.requestBytesMax),
       slab: new ByteSlab(), decoder: new FrameDecoder(), writers: new WriterPool(), work: new WorkClock(options.env.clock),
       warn: (event, fields) => this.#warn(event, fields),
@@ -136,7 +140,7 @@ class Server implements RpcServer {
       waitingReads += connection.waitingReads
     }
     return {
-      ...this.#counters.read(), transport_connections: this.#connections.size,
+      ...this.#counters.read(), ...this.#parts.tunnels.metrics(), transport_connections: this.#connections.size,
       transport_requests_in_flight: requests, transport_unread_bytes: unreadBytes,
       transport_waiting_reads: waitingReads, transport_waiting_connections: this.#turns.waiting,
       transport_answer_bytes: this.#room.heldBytes, transport_inbox_bytes: this.#held.inboxBytes,

@@ -23,6 +23,8 @@ import { transportLimits } from './limits.js'
 import { damageCounter } from './server-parts.js'
 import type { ServerParts } from './server-parts.js'
 import { Stall } from './stall.js'
+import { callerOf } from './tunnel.js'
+import type { Caller, Tunnel } from './tunnel.js'
 import { frameUnits, unitsOfBytes } from './turns.js'
 import type { TurnTaker } from './turns.js'
 import type { Unfinished } from './unfinished.js'
@@ -42,6 +44,10 @@ const unitsPerLook = 64
 export class ServerConnection implements ConnectionHandler, TurnTaker, Unfinished {
   readonly #parts: ServerParts<ServerConnection>
   readonly #connection: Connection
+  /** The connection, or the client for which another node has opened it. */
+  #caller: Caller
+  /** Set if this server only relays the connection. */
+  #tunnel: Tunnel | undefined
   readonly #reader = new FrameReader()
   /** The responses of the current event-loop iteration. */
   #written: FrameWriter | undefined
@@ -66,7 +72,7 @@ export class ServerConnection implements ConnectionHandler, TurnTaker, Unfinishe
 
   constructor(parts: ServerParts<ServerConnection>, connection: Connection) {
     this.#parts = parts
-    this.#connection = connection
+    this.#connection = this.#caller = connection
     this.#memory = new ConnectionMemory(parts)
     this.#inbox = new Inbox(parts.held, this.#reader)
     this.#joiner = new FrameJoiner(parts, this, this.#inbox)
@@ -80,7 +86,7 @@ export class ServerConnection implements ConnectionHandler, TurnTaker, Unfinishe
   get #peer(): Hello | undefined { return this.#handshake.peer }
   /** Whether the remote side is an authenticated node. Its claimed role does not count before the proof. */
   get isPeer(): boolean { return this.#peer !== undefined && this.#peer.role !== 'client' }
-  get isLimited(): boolean { return isLimited(this.#connection) }
+  get isLimited(): boolean { return isLimited(this.#caller) }
   get hasMore(): boolean { return !this.#inbox.isEmpty && !this.#isHeld }
   /** A client that reads no responses is not served at all, not even with errors. */
   get #isHeld(): boolean { return this.#memory.unreadBytes > transportLimits.unreadBytesHeld && !this.isPeer }
@@ -90,6 +96,7 @@ export class ServerConnection implements ConnectionHandler, TurnTaker, Unfinishe
   onMessage(bytes: Uint8Array): void {
     const { counters, turns, env, held, budgets } = this.#parts
     counters.add('transport_received_bytes_total', bytes.length)
+    if (this.#tunnel !== undefined) return this.#tunnel.fromClient(bytes)
     const stranger = this.#handshake.recheck()
     if (stranger !== undefined) return this.#refuse({ reason: stranger, isForged: false })
     const isGreeting = this.#peer === undefined
@@ -106,7 +113,7 @@ export class ServerConnection implements ConnectionHandler, TurnTaker, Unfinishe
     if (waiting === 0 || this.#isClosed) return
     if (waiting > transportLimits.inboxPauseBytes && !this.isPeer) this.#pause(true)
     // An admin's connection is paused instead.
-    const isOverBudget = held.inboxBytes > budgets.inboxBytesMax && this.#connection.identity?.role !== 'admin'
+    const isOverBudget = held.inboxBytes > budgets.inboxBytesMax && this.#caller.identity?.role !== 'admin'
     if (waiting > transportLimits.inboxBytesMax || (isOverBudget && waiting > transportLimits.messageBytesSoft)) {
       counters.add('transport_overrun_connections_total')
       this.#protocolError(`${waiting} bytes of requests are queued: they arrive faster than they can be served`)
@@ -177,6 +184,7 @@ export class ServerConnection implements ConnectionHandler, TurnTaker, Unfinishe
 
   onDrain(): void {
     if (this.#isClosed) return
+    if (this.#tunnel !== undefined) return this.#tunnel.onDrain()
     this.#accountUnread()
     this.#parts.turns.roomFreed()
     if (this.hasMore) this.#parts.turns.arrived(this)
@@ -236,7 +244,7 @@ export class ServerConnection implements ConnectionHandler, TurnTaker, Unfinishe
   #onStranger(frame: FrameReader): FrameError | undefined {
     const { awaits } = this.#handshake
     if (frame.kind === FrameKind.ProtocolError) return this.#onProtocolError(frame)
-    if (frame.kind === FrameKind.Hello && awaits === 'hello') return this.#onHello(frame)
+    if (frame.kind === FrameKind.Hello && awaits === 'hello' && this.#tunnel === undefined) return this.#onHello(frame)
     if (frame.kind !== FrameKind.Proof || awaits !== 'proof') return { kind: 'UnknownKind', frameKind: frame.kind }
     const proof = this.#parts.decoder.decodeProof(frame)
     if (!proof.ok) return proof.error
@@ -249,6 +257,11 @@ export class ServerConnection implements ConnectionHandler, TurnTaker, Unfinishe
   #onHello(frame: FrameReader): FrameError | undefined {
     const hello = this.#parts.decoder.decodeHello(frame)
     if (!hello.ok) return hello.error
+    if (hello.value.forwardTo !== undefined) {
+      this.#forward(hello.value)
+      return undefined
+    }
+    this.#caller = callerOf(this.#connection, hello.value)
     const outcome = nodeRefusal(hello.value, this.#connection) ?? this.#handshake.onHello(hello.value)
     if ('reason' in outcome) {
       this.#refuse(outcome)
@@ -260,11 +273,20 @@ export class ServerConnection implements ConnectionHandler, TurnTaker, Unfinishe
     return undefined
   }
 
+  #forward(hello: Hello): void {
+    const tunnel = this.#parts.tunnels.open(this.#connection, hello, reason => { this.close(reason) })
+    // No warning: clients also try nodes that do not know the target yet.
+    if (typeof tunnel === 'string') return this.#sayWhy(tunnel)
+    this.#tunnel = tunnel
+    this.#helloTimer?.cancel()
+    this.#connection.admit?.(false)
+  }
+
   #admitted(): void {
     this.#helloTimer?.cancel()
     this.#connection.admit?.(this.isPeer)
     const peer = this.#peer!
-    this.#memory.admit({ remote: this.#connection.remote, identity: this.#connection.identity, role: peer.role })
+    this.#memory.admit({ remote: this.#connection.remote, identity: this.#caller.identity, role: peer.role })
     if (peer.role === this.#handshake.ownRole) this.#leave = this.#parts.bearers?.enter(peer, () => { this.close(olderLife(peer)) })
   }
 
@@ -296,7 +318,7 @@ export class ServerConnection implements ConnectionHandler, TurnTaker, Unfinishe
       this.#answerBusy(name, frame.requestId, frameBytes, busy)
       return undefined
     }
-    const refusal = accessRefusal(name, request, this.#peer!, this.#connection)
+    const refusal = accessRefusal(name, request, this.#peer!, this.#caller)
     if (refusal !== undefined) {
       counters.add('transport_denied_requests_total')
       this.#answer(name, frame.requestId, err(refusal), frameBytes, 0)
@@ -352,7 +374,7 @@ export class ServerConnection implements ConnectionHandler, TurnTaker, Unfinishe
 
   /** Creates the context that all requests of one message share. */
   #contextAt(arrivedAtMs: number): RpcHandlerContext {
-    const [{ role, nodeId, features }, { remote, identity }] = [this.#peer!, this.#connection]
+    const [{ role, nodeId, features }, { remote, identity }] = [this.#peer!, this.#caller]
     return { remote, identity, role, nodeId, features: features ?? 0n, arrivedAtMs, isWrittenAtOnce: true }
   }
 
@@ -463,6 +485,7 @@ export class ServerConnection implements ConnectionHandler, TurnTaker, Unfinishe
   #end(): void {
     if (this.#isClosed) return
     this.#isClosed = true
+    this.#tunnel?.end()
     this.#cancelled.stopAll()
     this.#helloTimer?.cancel()
     this.#leave?.()

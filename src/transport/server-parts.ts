@@ -11,6 +11,7 @@ import type { Counters } from './counters.js'
 import type { ClusterSecret } from './handshake.js'
 import type { Held } from './inbox.js'
 import type { ServerBudgets } from './limits.js'
+import type { Tunnels } from './tunnel.js'
 import type { TurnTaker, Turns } from './turns.js'
 import type { UnfinishedFrames } from './unfinished.js'
 import type { WorkClock } from './work-clock.js'
@@ -27,6 +28,7 @@ export interface ServerParts<C extends TurnTaker> {
   readonly budgets: ServerBudgets
   readonly counters: Counters
   readonly turns: Turns
+  readonly tunnels: Tunnels
   readonly room: ResponseMemory
   readonly held: Held
   /** The bytes of requests that are running, or waiting for response memory. */

@@ -132,6 +132,11 @@ export class DialledSocket implements Connection, MessageSink {
     return true
   }
 
+  pause(isPaused: boolean): void {
+    if (isPaused) this.#tcp?.pause()
+    else this.#tcp?.resume()
+  }
+
   sendWhole(): void { this.#pieceBytesMax = transportLimits.messageBytesMax }
 
   bufferedBytes(): number { return this.#tcp === undefined || this.#isEnded ? 0 : this.#tcp.writableLength }

@@ -1,4 +1,5 @@
 import { createPdClient } from '../../client/pd-client.js'
+import { addressOf } from '../../client/pd-leader.js'
 import { LockCleaner } from '../../client/txn/lock-cleaner.js'
 import type { Env, Network } from '../../common/env.js'
 import { mergeFigures } from '../../common/figures.js'
@@ -89,6 +90,8 @@ export class PdAssembly {
     const { env, secret, budgets } = this.#place
     const server = await listenRpc({
       env, secret, hello: this.hello, bearers: this.#bearers, ...what, ...(budgets !== undefined && { budgets }),
+      forwardsTo: to => (this.node?.members() ?? [])
+        .some(({ memberId, clientUrls }) => memberId !== this.memberId && clientUrls.some(url => addressOf(url) === to)),
     })
     this.#closers.add(() => { server.close() })
     return server

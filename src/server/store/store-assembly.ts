@@ -124,6 +124,7 @@ export class StoreAssembly {
     const { env, secret } = this.#place
     return listenRpc({
       env, address, hello: this.hello, secret, bearers: this.#bearers, onRaft: envelope => { this.store?.onRaft(envelope) },
+      forwardsTo: to => this.knownStores.some(one => one.address === to && one.storeId !== this.identity?.storeId),
       ...more, handlers: { ...this.#door.handlers, ...more.handlers },
     })
   }
