@@ -254,6 +254,9 @@ class RemotePdClient implements PdClient {
   async addMember(name: string): Promise<number> { return (await this.#call('AddMember', { name })).memberId }
   async removeMember(memberId: number): Promise<void> { await this.#call('RemoveMember', { memberId }) }
   async transferPdLeader(memberId: number): Promise<void> { await this.#call('TransferPdLeader', { memberId }) }
+  async setLeaderPriority(memberId: number, priority: number): Promise<void> {
+    await this.#call('SetLeaderPriority', { memberId, priority })
+  }
 
   async addOperator(operator: Operator): Promise<void> { await this.#call('AddOperator', { operator }) }
 

@@ -64,10 +64,10 @@ const table: Readonly<Record<Role, Routes>> = {
   admin: {
     // From ReportWaits on, these are requests between nodes, which also need the cluster secret (transport/access.ts).
     binary: `KvDeleteRange RaiseSafePoint TransferLeader CheckRegion AddOperator ChangeScheduling SetPlacement SetStoreLabels PutStore
-      AddMember RemoveMember ReplaceMember TransferPdLeader KvIngest RawIngest PdExport PdIngest CompactRange Configure
+      AddMember RemoveMember ReplaceMember TransferPdLeader SetLeaderPriority KvIngest RawIngest PdExport PdIngest CompactRange Configure
       ReportWaits TellSafeTs KvReadIndex GetDigest SurveyReplicas Salvage WarmLog SnapshotBegin SnapshotChunk SnapshotEnd JoinMember
       SurveyStore GreetMember SyncRegions SyncHeat Bootstrap AllocId ForwardHttp PollOperators StoreHeartbeat RegionHeartbeat AskSplit
-      ReportSplit`,
+      ReportSplit DelegateSnapshot`,
     grpc: {
       'tikvpb.Tikv': 'KvDeleteRange UnsafeDestroyRange KvImport KvGC KvFlashbackToVersion KvPrepareFlashbackToVersion RawCoprocessor',
       'pdpb.PD': 'UpdateGCSafePoint AdvanceTxnSafePoint AdvanceGCSafePoint SetExternalTimestamp StoreGlobalConfig',
@@ -82,7 +82,7 @@ const table: Readonly<Record<Role, Routes>> = {
     },
     http: {
       POST: `/config /dashboard/api/playground
-        ${underPd('leader* stores* store* operators* schedulers* scheduler-config* config* admin*')}`,
+        ${underPd('leader* members* stores* store* operators* schedulers* scheduler-config* config* admin*')}`,
       PATCH: underPd('config*'),
       DELETE: underPd('members* gc* store* operators* schedulers* scheduler-config* config* admin*'),
     },

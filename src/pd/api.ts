@@ -101,6 +101,8 @@ export interface PdClient {
   removeMember(memberId: number): Promise<void>
   /** Resolves when that member is the leader. */
   transferPdLeader(memberId: number): Promise<void>
+  /** The available member with the highest priority leads PD. It is a signed 32-bit integer, and 0 by default. */
+  setLeaderPriority(memberId: number, priority: number): Promise<void>
   /** @param isPoll  the caller checks its own reads against the safe point, so stores enforce a new one later */
   getGcStatus(isPoll?: boolean): Promise<GcStatus>
   /**

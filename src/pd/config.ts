@@ -24,6 +24,8 @@ export interface PdConfig extends TsoConfig, LivenessConfig, ReplicaConfig, Oper
   readonly leaseTicks: number
   /** `lease`: how long a leader may serve requests on its own, counted from when it sent the round that a quorum confirmed. */
   readonly leaseMs: number
+  /** Leadership returns to a preferred member once it has responded without a gap for this long. */
+  readonly stableMs: number
   /** The number of entries after which the state is saved and the log is truncated. */
   readonly compactEntries: number
   /** The entries that truncation keeps, for members that lag slightly. */
@@ -49,6 +51,7 @@ export const defaultPdConfig: PdConfig = {
   electionTicks: 15,
   leaseTicks: 7,
   leaseMs: 500,
+  stableMs: 10_000,
   compactEntries: 2_000,
   compactKeepEntries: 200,
   idWindowIds: 1_000,

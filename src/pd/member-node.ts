@@ -6,6 +6,7 @@ import type { ClusterState } from './core/cluster-state.js'
 import type { PdCommand } from './core/commands.js'
 import type { EtcdMember } from './etcd/etcd-replica.js'
 import type { Leadership, Proposed } from './leadership.js'
+import type { LeaderPreference } from './group/leader-preference.js'
 import type { MemberDirectory } from './group/member-directory.js'
 import type { RaftGroup } from './group/raft-group.js'
 
@@ -20,13 +21,17 @@ export interface MemberNode {
   readonly leadership: Leadership | undefined
   readonly isLeader: boolean
   readonly hasLease: boolean
-  readonly group: Pick<RaftGroup, 'isHeard' | 'answers' | 'handOver' | 'areMembersSettled' | 'stalledMs'>
+  readonly group: Pick<RaftGroup,
+    'isHeard' | 'answers' | 'isInStep' | 'handOver' | 'areMembersSettled' | 'stalledMs' | 'isStalled' | 'slackMs' | 'voterIds' | 'leaderId'
+    | 'transferee'>
+  readonly preference: LeaderPreference
   readonly directory: MemberDirectory
   readonly etcd: EtcdMember
   /** The features that another member has reported, or undefined if it has not. */
   featuresOf(memberId: number): bigint | undefined
   members(): readonly Member[]
   notLeader(): ServerError
+  awaitLease(sinceMs: number, retry: () => void): boolean
   propose(command: PdCommand, done: (result: Proposed) => void): void
   isOutdated(storeId: number, missing: string): void
 }

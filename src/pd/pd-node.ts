@@ -15,6 +15,7 @@ import type { EtcdProposal, PdCommand } from './core/commands.js'
 import { EtcdReplica } from './etcd/etcd-replica.js'
 import { Greetings } from './group/greetings.js'
 import { HeatFollower } from './regions/heat-follower.js'
+import { LeaderPreference } from './group/leader-preference.js'
 import { Leadership } from './leadership.js'
 import type { Proposed } from './leadership.js'
 import { MemberDirectory } from './group/member-directory.js'
@@ -22,7 +23,7 @@ import type { MemberNode } from './member-node.js'
 import { PdServer } from './pd-server.js'
 import type { PdOrigin } from './pd-server.js'
 import { memberRef, RaftGroup } from './group/raft-group.js'
-import type { Machine } from './group/raft-group.js'
+import type { Machine } from './group/group-ports.js'
 import { pdRegionId } from './group/raft-storage.js'
 import { RegionFollower } from './regions/region-follower.js'
 
@@ -77,6 +78,10 @@ export class PdNode implements MemberNode {
   readonly #group: RaftGroup
   readonly directory: MemberDirectory
   readonly #greetings: Greetings
+  readonly preference: LeaderPreference
+  /** Requests that wait for the renewal of the lease. */
+  #awaitingLease: (() => void)[] = []
+  leaseWaits = 0
   readonly regions: RegionFollower
   readonly heat: HeatFollower
   readonly etcd: EtcdReplica
@@ -107,12 +112,20 @@ export class PdNode implements MemberNode {
     this.etcd = new EtcdReplica({
       env: deps.env, memberId: deps.memberId, state: () => this.#state, group: () => this.#group, append: command => this.#append(command),
     })
+    this.preference = new LeaderPreference({
+      clock: deps.env.clock, config: this.config, memberId: deps.memberId, group: () => this.#group,
+      priorityOf: id => this.#state.leaderPriorityOf(id),
+    })
     this.#group = new RaftGroup({
       env: deps.env, memberId: deps.memberId, founderIds: deps.founderIds ?? deps.members.map(member => member.memberId),
       raftLog: deps.raftLog, links: deps.peerLinks, config: this.config, machine: this.#machine(),
+      whereabouts: this.preference, compare: this.preference.compare,
       onChange: () => { this.#onChange() },
       onTick: () => { this.#onTick() },
-      onLease: () => { this.#leadership?.onLease() },
+      onLease: () => {
+        this.#leadership?.onLease()
+        this.#retryAwaiting()
+      },
       onFatal: error => {
         this.#close()
         deps.onFatal(error)
@@ -147,7 +160,30 @@ export class PdNode implements MemberNode {
   /** @param features  from the other member's Hello */
   onLinkUp(memberId: number, features: bigint): void { this.#memberFeatures.set(memberId, features) }
   featuresOf(memberId: number): bigint | undefined { return this.#memberFeatures.get(memberId) }
-  onLinkDown(memberId: number): void { this.#group.onLinkDown(memberId) }
+  onLinkDown(memberId: number): void {
+    this.preference.onLost(memberId)
+    this.#group.onLinkDown(memberId)
+  }
+
+  /**
+   * Holds a request while a distant leader renews its lease. NotLeader would cost the client two more long round trips.
+   * @returns false if the request must be refused now
+   */
+  awaitLease(sinceMs: number, retry: () => void): boolean {
+    const { waitMsMax, waitingMax } = this.config
+    if (this.#isStopped || !this.#group.isRenewingLease) return false
+    if (this.#env.clock.monotonicMs() - sinceMs >= waitMsMax || this.#awaitingLease.length >= waitingMax) return false
+    if (this.#awaitingLease.push(retry) === 1) this.leaseWaits++
+    return true
+  }
+
+  #retryAwaiting(): void {
+    if (this.#awaitingLease.length === 0) return
+    const waiting = this.#awaitingLease
+    this.#awaitingLease = []
+    // Outside the group's turn, in which an exception would stop the member.
+    this.#env.defer(() => { for (const retry of waiting) retry() })
+  }
 
   /** Transfers leadership if another member can take it, waiting at most `timeoutMs`, and then stops all activity. */
   stop(timeoutMs: number, done: () => void): void {
@@ -191,14 +227,19 @@ export class PdNode implements MemberNode {
     this.#greetings.close()
     this.#endLeadership()
     this.#failPending()
+    this.#retryAwaiting()
     this.etcd.close()
   }
 
   members(): readonly Member[] {
     const { leaderId } = this.#group
-    const leader = leaderId === this.#deps.memberId && !this.hasLease ? 0 : leaderId
+    const leader = leaderId === this.#deps.memberId && !this.hasLease && !this.#group.isRenewingLease ? 0 : leaderId
     return [...new Set([...this.#group.memberIds, ...this.#state.awaitedMembers.keys()])]
-      .map(id => ({ ...this.directory.describe(id), isLeader: id === leader, role: this.#roleOf(id) }))
+      .map(id => {
+        const leaderPriority = this.#state.leaderPriorityOf(id)
+        const member = { ...this.directory.describe(id), isLeader: id === leader, role: this.#roleOf(id) }
+        return leaderPriority === 0 ? member : { ...member, leaderPriority }
+      })
   }
 
   /** Voting rights are recorded only in the Raft configuration. */
@@ -282,6 +323,7 @@ export class PdNode implements MemberNode {
   }
 
   #beginLeadership(): void {
+    this.preference.onElected()
     this.#leadership = new Leadership({
       env: this.#env, config: this.config, state: () => this.#state, heatHistory: this.heat.history,
       hasLease: () => this.#group.hasLease, sinceHeardMs: this.#group.sinceHeardMs, notLeader: () => this.notLeader(),
@@ -320,6 +362,8 @@ export class PdNode implements MemberNode {
     if (retiredMembers.size + awaitedMembers.size > 0) this.#group.reconcile(retiredMembers, awaitedMembers)
     this.#announce()
     this.#greetings.onTick()
+    this.server.changes.onTick()
+    if (!this.#group.isRenewingLease) this.#retryAwaiting()
     this.etcd.onTick()
     const toLeader = this.channelToLeader()
     this.regions.onTick(toLeader)

@@ -11,6 +11,7 @@ import { pdExport, pdIngest } from './backup-handlers.js'
 import { logicalMax } from './core/tso.js'
 import type { Greetings } from './group/greetings.js'
 import type { Leadership } from './leadership.js'
+import type { MemberChanges } from './group/member-changes.js'
 import { Membership } from './group/membership.js'
 import type { MemberNode } from './member-node.js'
 import { scheduleHandlers } from './scheduling/schedule-handlers.js'
@@ -74,18 +75,21 @@ export class PdServer {
       ...this.#placementHandlers(), ...scheduleHandlers(handle => this.#asLeader(handle)) }
   }
 
+  get changes(): MemberChanges { return this.#membership.changes }
+
   /** Wraps a handler that only the leader may run. */
   #asLeader<N extends RpcName>(handle: LeaderHandler<N>): RpcHandler<N> {
-    return (request, respond, context) => {
+    const handler: RpcHandler<N> = (request, respond, context) => {
       const { leadership } = this.#node
       // Nothing is served before the cluster has an id, because a caller could not tell which cluster had responded.
       if (leadership === undefined || !this.#node.hasLease || this.#node.clusterId === 0n) {
-        respond(err(this.#node.notLeader()))
+        if (!this.#node.awaitLease(context.arrivedAtMs, () => { handler(request, respond, context) })) respond(err(this.#node.notLeader()))
       } else {
         if (context.role === 'store') leadership.lockout.heard(context.nodeId as StoreId, context.arrivedAtMs)
         handle(leadership, request, respond, context)
       }
     }
+    return handler
   }
 
   /** For requests that hand out ids, timestamps or operators, which a PD restored from an old copy must not do. */
@@ -144,6 +148,7 @@ export class PdServer {
         const error = changes.transfer(memberId)
         respond(error === undefined ? ok(empty) : err(error))
       }),
+      SetLeaderPriority: this.#asLeader<'SetLeaderPriority'>((_leadership, request, respond) => { changes.setPriority(request, respond) }),
       GreetMember: greetings.answer,
       SyncHeat: this.#asLeader<'SyncHeat'>(({ heat }, { untilMs }, respond) => {
         respond(ok({ column: heat.history.after(untilMs)?.encode() }))
@@ -298,12 +303,13 @@ export class PdServer {
 
   get #nowMs(): number { return this.#node.env.clock.monotonicMs() }
 
-  #storeAnswer({ liveness, dispatch, gc }: Leadership): Responses['StoreHeartbeat'] {
+  #storeAnswer({ liveness, dispatch, gc, placement, coordinator }: Leadership): Responses['StoreHeartbeat'] {
     const { full, low } = liveness.shortOfSpace()
     const { features, tsoBoundMs, position } = this.#node.state
     return {
       stores: this.liveStores(), fullStoreIds: full, lowStoreIds: low, features, tsoBoundMs, position, safePoint: gc.enforced(),
-      pollMs: dispatch.pollMs, hasV1Transactions: liveness.hasV1Transactions,
+      pollMs: dispatch.pollMs, hasV1Transactions: liveness.hasV1Transactions, placementDigest: placement.digest,
+      barredStoreIds: this.liveStores().map(store => store.storeId).filter(id => coordinator.leaderBar(id) !== undefined),
     }
   }
 

@@ -50,6 +50,11 @@ export interface RaftConfig {
   readonly leaseTicks?: number
   /** Also refuse votes for leaseTicks after startup, to honour a lease that was granted before a restart. */
   readonly guardVotesAtStart?: boolean
+  /**
+   * Ticks to add to an election timeout of this length, or to a leader's quorum check and transfer. It is called only once the timeout
+   * has expired. It never changes the vote guard.
+   */
+  readonly extraTicks?: (ticks: number) => number
   readonly trace?: (event: RaftTrace) => void
 }
 

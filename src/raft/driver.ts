@@ -10,7 +10,16 @@ const rules = {
   preVote: true, checkQuorum: true, readOnly: 'safe', asyncStorageWrites: true, disableConfChangeValidation: false, stepDownOnRemoval: true,
 } as const
 
-export interface DriverConfig extends Omit<RaftConfig, keyof typeof rules> {
+/** Where a node is relative to the rest of its group. It affects only when the node campaigns, never whom it votes for. */
+export interface Whereabouts {
+  /** The round-trip time in ticks, with fractions: to the leader if that is another node, or else to the farthest voter. */
+  roundTripTicks(): number
+  /** Whether another available voter should rather lead. */
+  yields(): boolean
+}
+
+export interface DriverConfig extends Omit<RaftConfig, keyof typeof rules | 'extraTicks'> {
+  readonly whereabouts?: Whereabouts
   readonly leaseTicks: number
   /**
    * Duration of the leader lease, from when the leader sent a message that a quorum acknowledged. Must be shorter than
@@ -21,6 +30,12 @@ export interface DriverConfig extends Omit<RaftConfig, keyof typeof rules> {
 
 /** For this many ticks after a connection broke, messages that were sent before the break may still arrive. */
 const lastWordsTicks = 2
+/** Timeouts grow by this many round trips, which covers a packet that is lost twice, and by at most `slackTicksMax`. */
+const slackRoundTrips = 4
+const slackTicksMax = 30
+/** The head start of a preferred voter in an early campaign: two attempts, plus their round trips. */
+const headStartTicks = 7
+const nearby: Whereabouts = { roundTripTicks: () => 0, yields: () => false }
 
 /**
  * Adds to RawNode what every group needs, whatever it replicates: ReadIndex rounds, the leader lease that they renew
@@ -35,6 +50,9 @@ export class Driver {
   readonly #random: Random
   readonly #leaseTicks: number
   readonly #leaseMs: number
+  readonly #electionTicks: number
+  readonly #whereabouts: Whereabouts
+  #askedAtMs = -Infinity
   /** Ticks until an early campaign, which does not wait for the election timeout; undefined if none is scheduled. */
   #hurryTicks: number | undefined
   #hurryTries = 0
@@ -48,13 +66,25 @@ export class Driver {
     this.#random = config.random
     this.#leaseTicks = config.leaseTicks
     this.#leaseMs = config.leaseMs
+    this.#electionTicks = config.electionTicks
+    this.#whereabouts = config.whereabouts ?? nearby
     // Not a spread: one that adds fields gives each copy its own hidden class, which costs 600 bytes per group and slows look-ups.
-    this.node = new RawNode(Object.assign({}, config, rules))
+    this.node = new RawNode(Object.assign({}, config, rules, { extraTicks: (ticks: number) => this.#extraTicks(ticks) }))
   }
 
   get isLeader(): boolean { return this.node.role === 'leader' }
 
   // Elections
+
+  /** What distance adds to every timeout of this node. It is 0 below a quarter of a tick, so within a data center. */
+  get slackTicks(): number { return Math.min(slackTicksMax, Math.floor(slackRoundTrips * this.#whereabouts.roundTripTicks())) }
+
+  /** A follower that yields campaigns just after the longest timeout that another voter can have drawn. */
+  #extraTicks(drawn: number): number {
+    if (this.node.role !== 'follower' || !this.#whereabouts.yields()) return this.slackTicks
+    const afterOthers = 2 * this.#electionTicks + Math.max(0, Math.ceil((drawn - this.#electionTicks) / 3))
+    return afterOthers - drawn + Math.ceil(1.5 * this.slackTicks)
+  }
 
   /**
    * Schedules an early campaign. A message from a leader cancels it.
@@ -62,7 +92,7 @@ export class Driver {
    */
   hurry(ticks: number, tries = 10): void {
     if (this.isLeader) return
-    this.#hurryTicks = ticks
+    this.#hurryTicks = ticks + (this.#whereabouts.yields() ? headStartTicks + this.slackTicks : 0)
     this.#hurryTries = tries
     this.#hurrySince = this.#hurryElections = 0
     this.#hurryTerm = this.node.term
@@ -101,7 +131,7 @@ export class Driver {
     const { term, id } = this.node
     if (term - this.#hurryTerm === this.#hurryElections) return undefined
     this.#hurryElections = term - this.#hurryTerm
-    return Math.min(3, this.#hurryElections) * (2 + 2 * this.node.confState.voters.indexOf(id)) - 1
+    return Math.min(3, this.#hurryElections) * (2 + 2 * this.node.confState.voters.indexOf(id)) - 1 + this.slackTicks
   }
 
   /** Whether a message from a leader has restarted the vote guard since the previous tick. Valid only right after a tick. */
@@ -114,7 +144,19 @@ export class Driver {
 
   /** Starts a ReadIndex round for the queued reads. Without any, the round only renews the lease. */
   askQuorum(): void {
-    this.node.readIndex(this.rounds.begin(this.node.term, this.now()))
+    this.#askedAtMs = this.now()
+    this.node.readIndex(this.rounds.begin(this.node.term, this.#askedAtMs))
+  }
+
+  /**
+   * Starts a round if the lease would otherwise end before the next chance. Over a long distance several rounds are in flight, because
+   * each uses up part of its own lease.
+   */
+  keepLease(tickMs: number): void {
+    const isFar = this.slackTicks > 0
+    const marginMs = tickMs * (2 + (isFar ? this.#whereabouts.roundTripTicks() : 0))
+    const isAsked = isFar ? this.now() - this.#askedAtMs < this.#leaseMs - marginMs : !this.rounds.isEmpty
+    if (!isAsked && !this.hasLease(marginMs)) this.askQuorum()
   }
 
   /** Marks the rounds that a Ready's read states confirm, and renews the lease. */

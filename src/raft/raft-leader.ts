@@ -13,7 +13,7 @@ import {
 } from './raft-replication.js'
 
 export function tickLeader(raft: Raft): void {
-  if (raft.electionElapsed >= raft.config.electionTicks) {
+  if (raft.hasTimedOut(raft.config.electionTicks)) {
     raft.electionSince = raft.ticks.now
     if (raft.config.checkQuorum) checkQuorum(raft)
     // A transfer is abandoned after one election timeout. If TimeoutNow was sent, leases are safe again only in a new term.

@@ -22,7 +22,7 @@ export function tick(raft: Raft): void {
     tickLeader(raft)
     return
   }
-  if (raft.electionElapsed >= raft.randomizedElectionTicks) campaignByTimeout(raft)
+  if (raft.hasTimedOut(raft.randomizedElectionTicks)) campaignByTimeout(raft)
 }
 
 /** The next tick at which tick() has work to do, unless a message arrives first; Infinity if there is none. */

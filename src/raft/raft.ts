@@ -118,6 +118,12 @@ export class Raft {
   /** Strict guard only: ticks for which (pre-)votes are still refused. */
   get guardTicksLeft(): number { return Math.max(0, this.guardUntil - this.ticks.now) }
 
+  /** Whether an election timer of this length has expired, including the caller's extension. */
+  hasTimedOut(ticks: number): boolean {
+    const elapsed = this.electionElapsed
+    return elapsed >= ticks && elapsed >= ticks + (this.config.extraTicks?.(ticks) ?? 0)
+  }
+
   countTick(): void { this.#ownTicks?.count() }
 
   #load(hardState: HardState): void {

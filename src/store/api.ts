@@ -15,6 +15,10 @@ import type { Feature } from '../wire/features.js'
 import type {
   PeerInfo, RaftEnvelope, ReceivedOperator, RegionBeat, RequestContext, SplitIds, StoreStats,
 } from '../wire/messages.js'
+import type { StoreConfig } from './settings.js'
+import type { Topology } from './topology.js'
+
+export type { StoreConfig, Topology }
 
 /** State machine operations that are evaluated at apply. The numbers follow those of `BatchOp` (engine/api.ts). */
 export const ApplyOp = { Section: 16, CompareAndSwap: 17, PutTtl: 18 } as const
@@ -337,6 +341,8 @@ export interface StoreDependencies {
   /** A bulk connection to another store (snapshots), undefined while its address is unknown. */
   readonly bulkChannel: (to: StoreId) => RpcChannel | undefined
   readonly pd: StorePd
+  /** If omitted, all stores count as near, stable and equally fit to lead. */
+  readonly topology?: Topology
   /** The checksum for Raft snapshots. Default: wire/crc32c.ts, which is several times slower than the addon's. */
   readonly checksum?: Checksum | undefined
   readonly evaluator: ApplyEvaluator
@@ -364,59 +370,6 @@ export interface StoreDependencies {
   readonly splitKeyMistake?: (key: Uint8Array) => string | undefined
   /** Converts a row's key to a region boundary by removing its timestamp; undefined if it cannot be one. Default: the key itself. */
   readonly boundaryOf?: (row: Uint8Array) => Uint8Array | undefined
-}
-
-/** Times are in ms and sizes in bytes; the defaults are in store/config.ts. The config file uses TiKV's names (`raftstore.*`). */
-export interface StoreConfig {
-  readonly tickMs: number
-  readonly heartbeatTicks: number
-  readonly electionTicksMin: number
-  /** The length of the vote guard (docs/design/leases.md). */
-  readonly leaseTicks: number
-  readonly leaseMs: number
-  readonly raftMessageBytesMax: number
-  readonly raftInflightMessagesMax: number
-  /** How long entries may be withheld from followers that the quorum does not need. 0: they never are. */
-  readonly lazyAppendMs: number
-  readonly uncommittedBytesMax: number
-  readonly proposalsPendingMax: number
-  /** Limit on committed bytes, over all regions, that are waiting for the engine. Above it, no more entries are taken from Raft. */
-  readonly applyPendingBytesMax: number
-  /** Limit on the bytes of unsettled client writes, over all regions. Above it, writes get `ServerIsBusy`. */
-  readonly writesPendingBytesMax: number
-  /** Limits on memtable size and pending compaction bytes. Above either, writes get `ServerIsBusy`. */
-  readonly memtableBytesMax: number
-  readonly compactionBytesMax: number
-  readonly logGcTickMs: number
-  /** Entries kept for slow followers before they need a snapshot. */
-  readonly logGcCountLimit: number
-  readonly logGcBytesLimit: number
-  /** An idle engine is flushed after this time, so that the Raft log can be truncated. */
-  readonly idleFlushMs: number
-  readonly snapshotChunkBytes: number
-  readonly snapshotBytesPerSecond: number
-  readonly snapshotConcurrencyMax: number
-  readonly regionHeartbeatMs: number
-  readonly storeHeartbeatMs: number
-  readonly peerStaleMs: number
-  /** A region without reads or writes for this long hibernates (peer/hibernation.ts). */
-  readonly hibernateAfterMs: number
-  /** A stopping store exits when it has had no request to redirect for this long. */
-  readonly stopQuietMs: number
-  readonly reserveDiskBytes: number
-  /** A region above either `Max` limit is split into parts of about the `Split` size (split/split-checker.ts). */
-  readonly regionSplitBytes: number
-  readonly regionMaxBytes: number
-  readonly regionSplitKeys: number
-  readonly regionMaxKeys: number
-  readonly splitCheckMs: number
-  /** A region with this many requests a second for `splitDetectSeconds` is split to halve its load (split/load-splits.ts). */
-  readonly splitRequestsMin: number
-  readonly splitDetectSeconds: number
-  /** How often the store checks for expired rows that are worth sweeping. */
-  readonly ttlCheckMs: number
-  /** How often the store checks for old versions to collect. */
-  readonly gcCheckMs: number
 }
 
 /** A replica at the entry of a consistency check. */

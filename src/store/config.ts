@@ -118,6 +118,8 @@ export const storeLimits = {
   logGcLookAgainMs: 5_000,
   /** Truncating fewer entries is not worth a log record. */
   compactEntriesMin: 256,
+  /** See StoreConfig. */
+  stableMs: 10_000,
   /** A peer that has sent nothing for this long is reported as down. */
   peerDownMs: 10_000,
   /** A transfer target that lags further is rejected, because proposals are blocked while it catches up. */
@@ -197,7 +199,7 @@ export const storeLimits = {
   jointExitMs: 10,
   /** A leader transfer that has not completed within this time is abandoned. */
   transferTimeoutMs: 3_000,
-  /** How long a merge blocks writes to the source region while its replicas catch up. */
+  /** How long a merge blocks writes to the source region while its replicas catch up. Distance adds to it. */
   mergeFreezeMsMax: 300,
   /** A merge is polled every `mergePollMs` during its first `mergeFreshMs`, and every `mergeFreshMs` afterwards. */
   mergePollMs: 5,

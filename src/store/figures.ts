@@ -50,6 +50,8 @@ export function storeFigures(parts: CountedParts): Readonly<Record<string, numbe
     raft_messages_received_total: counters.messagesIn,
     raft_messages_refused_total: counters.messagesRefused, store_parked_votes: lifecycle.parkedCount,
     raft_messages_sent_total: counters.messagesOut, region_splits_total: counters.splits, region_merges_total: counters.merges,
+    store_peers_unstable: shared.neighbours.unstable.length, store_transfers_deferred_total: counters.transfersDeferred,
+    raft_farthest_round_trip_seconds: shared.neighbours.farthestMs / 1_000,
     raft_elections_waiting: shared.elections.waiting,
     raft_elections_total: counters.elections, snapshots_sent_total: counters.snapshotsSent,
     snapshots_received_total: counters.snapshotsReceived, snapshots_failed_total: counters.snapshotsFailed,
@@ -89,7 +91,7 @@ export function storeStats(
     leaderCount: countOf(peers, peer => peer.isLeader), isBusy: now.isBusy, isDiskFull: disk.isFull,
     snapshotsReceiving: now.receiving, snapshotsSending: now.sending, reserveBytes: config.reserveDiskBytes, wallMs: env.clock.wallMs(),
     regionHeartbeatMs: config.regionHeartbeatMs, regionSplitBytes: config.regionSplitBytes, regionSplitKeys: config.regionSplitKeys,
-    resolvedTs: tsZero, heldBy: undefined, load: storeLoad(shared),
+    resolvedTs: tsZero, heldBy: undefined, load: storeLoad(shared), unstableStoreIds: shared.neighbours.unstable,
   }
 }
 

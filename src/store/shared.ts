@@ -16,6 +16,8 @@ import { Applier } from './apply/applier.js'
 import type { ChildFate } from './apply/applier.js'
 import { Elections } from './peer/elections.js'
 import { Flushes } from './apply/flushes.js'
+import { LeaderChoice } from './peer/leader-choice.js'
+import { Neighbours } from './peer/neighbours.js'
 import type { Peer } from './peer/peer.js'
 import { LatencyWatch } from './health/latency-watch.js'
 import { Observers } from './observers.js'
@@ -52,6 +54,8 @@ export interface StoreCounters {
   snapshotsReceived: number
   snapshotsFailed: number
   elections: number
+  /** PD's leader transfers that were ignored because their target was not stable. */
+  transfersDeferred: number
   /** Appends that were dropped because the disk is full. */
   appendsRefused: number
   followersDemoted: number
@@ -83,6 +87,8 @@ export class StoreShared {
   /** Destroyed peers whose data is still being deleted. Their ranges stay reserved until the rows are deleted. */
   readonly leaving = new Set<RegionId>()
   readonly elections = new Elections()
+  readonly neighbours: Neighbours = new Neighbours(this)
+  readonly leaderChoice: LeaderChoice = new LeaderChoice(this)
   readonly table = new RegionTable()
   readonly observers = new Observers(this)
   readonly ledger = new WriteLedger()
@@ -97,7 +103,7 @@ export class StoreShared {
     turns: 0, regionTicks: 0, appends: 0, syncs: 0, writes: 0, leaseReads: 0, indexReads: 0, replicaReads: 0, messagesIn: 0,
     messagesRefused: 0,
     messagesOut: 0, splits: 0, merges: 0, snapshotsSent: 0, snapshotsReceived: 0, snapshotsFailed: 0,
-    elections: 0, salvaged: 0, diskHungMs: 0, appendsRefused: 0, snapshotsRefused: 0, followersDemoted: 0,
+    elections: 0, salvaged: 0, diskHungMs: 0, appendsRefused: 0, snapshotsRefused: 0, followersDemoted: 0, transfersDeferred: 0,
   }
   /** Replicas with unreadable metadata. They send nothing, so that they cannot break an earlier promise, until they are replaced. */
   readonly lost = new Map<RegionId, PeerId>()

@@ -96,7 +96,7 @@ class Store implements StoreApi {
     this.#pressure = new WritePressure(deps.config)
     this.#context = {
       env: deps.env, log: deps.raftLog, config: deps.config, ledger: shared.ledger, ticks: shared.timetable.ticks,
-      ttlClock: shared.ttlClock, onGrown: peer => { this.#splitChecker.note(peer) },
+      leaderChoice: shared.leaderChoice, ttlClock: shared.ttlClock, onGrown: peer => { this.#splitChecker.note(peer) },
       makeSnapshot: (peer, requestIndex, to) => this.#sender.make(peer, requestIndex, to),
     }
     this.#turn = new Turn(shared, this.#turnEvents())
@@ -223,7 +223,7 @@ class Store implements StoreApi {
   }
 
   /** @param interval  in ms, or the name of a setting, which may change while the store runs */
-  #every(interval: number | keyof StoreConfig, run: () => void): void {
+  #every(interval: number | Exclude<keyof StoreConfig, 'stableMs'>, run: () => void): void {
     this.#shared.later(typeof interval === 'number' ? interval : this.#shared.config[interval], () => {
       run()
       this.#every(interval, run)
@@ -243,7 +243,8 @@ class Store implements StoreApi {
     const { env, deps, engine } = this.#shared
     const now = env.clock.monotonicMs()
     const isShort = this.#disk.look(deps.diskSpace?.(), engine.stats().isOutOfSpace) || this.#disk.isUrgent
-    if (lookAtLatency(this.#shared) || isShort) deps.pd.storeHeartbeat(this.stats())
+    const isNews = this.#shared.neighbours.patrol()
+    if (lookAtLatency(this.#shared) || isShort || isNews) deps.pd.storeHeartbeat(this.stats())
     this.#shared.pins.patrol(now)
     this.#quarantine.patrol()
     this.#sender.patrol(now)
@@ -451,10 +452,14 @@ class Store implements StoreApi {
   }
 
   onLinkDown(storeId: StoreId): void {
+    this.#shared.neighbours.onLinkDown(storeId)
     this.#shared.guarded(() => { this.#hibernation.onLinkDown(storeId, peer => { this.#turn.markDirty(peer) }) })
   }
 
-  onLinkUp(storeId: StoreId): void { this.#hibernation.onLinkUp(storeId) }
+  onLinkUp(storeId: StoreId): void {
+    this.#shared.neighbours.onLinkUp(storeId)
+    this.#hibernation.onLinkUp(storeId)
+  }
 
   onConfigChanged(): void { for (const peer of this.#shared.peers.values()) if (peer.isLeader) this.#splitChecker.note(peer) }
   onPdForgot(): void { if (this.#isStarted) this.#shared.guarded(() => { this.#beats.retell() }) }

@@ -50,6 +50,10 @@ const rules: { readonly [N in RpcName]: Rule<N> | typeof anybody } = {
   CheckRegion: anybody, GetDigest: stores, SurveyReplicas: { roles: ['pd'] }, Salvage: { roles: ['pd'] },
   WarmLog: { ...stores, refuses: (_request, nodeId) => hasNoId(nodeId) },
   SnapshotBegin: {
+    ...stores, refuses: ({ envelope, snapshotId, isDelegated }, nodeId) => hasNoId(nodeId)
+      ?? (isDelegated === true ? undefined : isOther('a snapshot', envelope.from.storeId, nodeId)) ?? isOthersSnapshot(snapshotId, nodeId),
+  },
+  DelegateSnapshot: {
     ...stores, refuses: ({ envelope, snapshotId }, nodeId) =>
       hasNoId(nodeId) ?? isOther('a snapshot', envelope.from.storeId, nodeId) ?? isOthersSnapshot(snapshotId, nodeId),
   },
@@ -61,7 +65,7 @@ const rules: { readonly [N in RpcName]: Rule<N> | typeof anybody } = {
   GetPlacement: anybody, SetPlacement: admins, CheckPlacement: anybody, SetStoreLabels: admins,
   ReplaceMember: admins, JoinMember: { roles: ['pd'] }, SurveyStore: { roles: ['pd'] },
   AddMember: admins, RemoveMember: admins, TransferPdLeader: admins, GreetMember: { roles: ['pd'] }, SyncRegions: { roles: ['pd'] },
-  SyncHeat: { roles: ['pd'] },
+  SyncHeat: { roles: ['pd'] }, SetLeaderPriority: admins,
   Bootstrap: { ...stores, refuses: ({ store }, nodeId) => isOtherButNew('Bootstrap', store.storeId, nodeId) },
   AllocId: stores, ForwardHttp: { roles: ['pd'] },
   PollOperators: { ...stores, refuses: (_request, nodeId) => hasNoId(nodeId) },

@@ -41,6 +41,10 @@ export const features = {
   etcd: 1n << 19n,
   /** A TTL in a Raft entry may count from the start of the current second (rawkv/codec.ts). */
   ttlRoundsDown: 1n << 20n,
+  /** PD stores the leader priorities of its members. */
+  leaderPriority: 1n << 21n,
+  /** A replica sends a Raft snapshot on behalf of its leader, and stores accept it. */
+  delegatedSnapshots: 1n << 22n,
 } as const satisfies Readonly<Record<string, bigint>>
 export type Feature = keyof typeof features
 

@@ -9,6 +9,8 @@ export interface Member {
   readonly isLeader: boolean
   /** voter, learner, awaited or leaving. Older versions omit it. */
   readonly role?: string | undefined
+  /** The available member with the highest priority leads. Absent: 0. */
+  readonly leaderPriority?: number | undefined
 }
 
 /** A PD follower's position in the leader's stream of regions. */
@@ -30,6 +32,7 @@ export interface MemberRequests {
   AddMember: { readonly name: string }
   RemoveMember: { readonly memberId: number }
   TransferPdLeader: { readonly memberId: number }
+  SetLeaderPriority: { readonly memberId: number; readonly priority: number }
   GreetMember: { readonly peerUrls: readonly string[]; readonly searchingStoreIds: readonly StoreId[] }
   SyncHeat: { readonly untilMs: number }
 }
@@ -45,6 +48,10 @@ export interface MemberResponses {
   ForwardHttp: { readonly code: number; readonly contentType: string; readonly body: Uint8Array; readonly cursor: string }
   RemoveMember: Done
   TransferPdLeader: Done
-  GreetMember: { readonly memberId: number; readonly members: readonly Member[]; readonly isRemoved: boolean }
+  SetLeaderPriority: Done
+  GreetMember: {
+    readonly memberId: number; readonly members: readonly Member[]; readonly isRemoved: boolean
+    readonly majorityRttMs?: number | undefined; readonly isUnfit?: boolean | undefined
+  }
   SyncHeat: { readonly column: Uint8Array | undefined }
 }

@@ -8,13 +8,13 @@ import type { LedSummary } from '../common/led-regions.js'
 import type { PackedKeys } from '../common/packed-keys.js'
 import type { Epoch, PeerRef, Region } from '../common/region.js'
 import type { Result } from '../common/result.js'
-import type { Message } from '../raft/types.js'
 import type { PackedRows } from '../common/rows.js'
 import type { Traffic } from '../common/traffic.js'
 import type { Explainable, RequestContext, RequestExtras } from './context.js'
 import type { Member, MemberRequests, MemberResponses, SyncPosition } from './member-messages.js'
 import type { GcBarrier, GcStatus, PdPosition } from './pd-state-messages.js'
 import type { QueryRequests, QueryResponses } from './query-messages.js'
+import type { RaftEnvelope, SnapshotRequests, SnapshotResponses } from './raft-messages.js'
 import type { ScheduleRequests, ScheduleResponses, StoreLoad } from './schedule-messages.js'
 import type { BulkRequests, BulkResponses } from './bulk-messages.js'
 import type { LockQueue, TxnRequests, TxnResponses } from './txn-messages.js'
@@ -115,6 +115,8 @@ export interface StoreStats {
   /** It has a lock or a commit record in the V1 key view. */
   readonly hasV1Transactions?: boolean
   readonly links?: readonly PeerLink[] | undefined
+  /** The stores whose connection to this one was interrupted recently. */
+  readonly unstableStoreIds?: readonly StoreId[] | undefined
 }
 
 export interface RegionBeat {
@@ -265,7 +267,8 @@ export interface StoreSurvey {
 }
 
 /** The request of each RPC. Its response frame has the same request id and carries Result<Responses[N], ServerError>. */
-export interface Requests extends TxnRequests, BulkRequests, MemberRequests, UpkeepRequests, ScheduleRequests, QueryRequests {
+export interface Requests extends TxnRequests, BulkRequests, MemberRequests, UpkeepRequests, ScheduleRequests, QueryRequests,
+  SnapshotRequests {
   // store: raw keys
   RawGet: { readonly context: RequestContext; readonly key: Uint8Array }
   RawPut: { readonly context: RequestContext; readonly key: Uint8Array; readonly value: Uint8Array; readonly ttlSeconds: number }
@@ -284,11 +287,6 @@ export interface Requests extends TxnRequests, BulkRequests, MemberRequests, Upk
   ListPeers: { readonly regionId: RegionId }
   /** slowWithinMs 0: the last hour. */
   StoreVitals: { readonly slowMax: number; readonly slowWithinMs: number }
-  // store to store, own connection
-  SnapshotBegin: { readonly regionId: RegionId; readonly envelope: RaftEnvelope; readonly snapshotId: string; readonly totalBytes: number }
-  SnapshotChunk: { readonly snapshotId: string; readonly sequence: number; readonly rows: Uint8Array; readonly crc32c: number }
-  SnapshotEnd: { readonly snapshotId: string; readonly chunks: number; readonly crc32c: number }
-  WarmLog: { readonly regionId: RegionId; readonly fromIndex: number }
   // PD
   GetMembers: Empty
   IsBootstrapped: Empty
@@ -343,7 +341,8 @@ export interface RouteAnswer {
   readonly heardMsAgo: number
 }
 
-export interface Responses extends TxnResponses, BulkResponses, MemberResponses, UpkeepResponses, ScheduleResponses, QueryResponses {
+export interface Responses extends TxnResponses, BulkResponses, MemberResponses, UpkeepResponses, ScheduleResponses, QueryResponses,
+  SnapshotResponses {
   RawGet: Explainable & { readonly value: Uint8Array | undefined }
   RawPut: Explainable
   RawDelete: Empty
@@ -364,10 +363,6 @@ export interface Responses extends TxnResponses, BulkResponses, MemberResponses,
   TransferLeader: Empty
   ListPeers: { readonly peers: readonly PeerInfo[] }
   StoreVitals: StoreVitals
-  SnapshotBegin: Empty
-  SnapshotChunk: Empty
-  SnapshotEnd: Empty
-  WarmLog: Empty
   /** `generation` increases each time PD is rebuilt from the stores. */
   GetMembers: { readonly clusterId: bigint; readonly members: readonly Member[]; readonly generation: number }
   IsBootstrapped: { readonly bootstrapped: boolean }
@@ -389,6 +384,10 @@ export interface Responses extends TxnResponses, BulkResponses, MemberResponses,
     readonly safePoint: Ts
     /** While regions are being moved: the delay after which the store should poll for operators. 0: no need to poll. */
     readonly pollMs: number
+    /** A checksum of the placement rules. 0 or absent: no rule restricts where leaders are. */
+    readonly placementDigest?: number | undefined
+    /** Stores that should receive no leaders. */
+    readonly barredStoreIds?: readonly StoreId[] | undefined
     readonly position?: PdPosition | undefined
     /** Some store has reported transactional data in the V1 key view. */
     readonly hasV1Transactions?: boolean
@@ -432,19 +431,7 @@ export interface Responses extends TxnResponses, BulkResponses, MemberResponses,
 export type RpcName = keyof Requests & keyof Responses
 export type RpcResult<N extends RpcName> = Result<Responses[N], ServerError>
 
-/** A Raft message with its routing information, or a notice that the receiving peer was removed. */
-export interface RaftEnvelope {
-  readonly regionId: RegionId
-  readonly epoch: Epoch
-  readonly from: PeerRef
-  readonly to: PeerRef
-  readonly message: Message
-  /** The sender's region range, so that a store can create an uninitialized peer without overlapping another. */
-  readonly startKey: Uint8Array
-  readonly endKey: Uint8Array
-  /** The receiver's peer was removed (its id is not in the configuration of `epoch`): it may destroy itself. */
-  readonly isTombstone: boolean
-}
+export type { RaftEnvelope }
 
 /** First frame in both directions of every connection. */
 export interface Hello {
@@ -481,7 +468,7 @@ export const FrameKind = {
   RawGet: 16, RawPut: 17, RawDelete: 18, RawBatchGet: 19, RawBatchPut: 20, RawBatchDelete: 21, RawScan: 22,
   RawDeleteRange: 23, RawCas: 24, RawGetTtl: 25,
   SplitRegion: 32, TransferLeader: 33, ListPeers: 34, SnapshotBegin: 40, SnapshotChunk: 41, SnapshotEnd: 42, WarmLog: 43, SurveyStore: 48,
-  CompactRange: 39, Configure: 99,
+  CompactRange: 39, Configure: 99, DelegateSnapshot: 47,
   CheckRegion: 35, GetDigest: 36, SurveyReplicas: 37, Salvage: 38, StoreVitals: 49, KvIngest: 44, RawIngest: 45, RawExport: 46,
   PdExport: 54, PdIngest: 55,
   PollOperators: 57, GetScheduling: 58, ChangeScheduling: 59, GetOperators: 60, Explain: 61, ScatterRegions: 62, GetHotRegions: 63,
@@ -489,7 +476,7 @@ export const FrameKind = {
   RegionHeartbeat: 71, AskSplit: 72, ReportSplit: 73, GetRegion: 74, GetPreviousRegion: 75, GetRegionById: 76,
   ScanRegions: 77, Tso: 78, AddOperator: 79, GetHealth: 80,
   JoinMember: 81, ReplaceMember: 82, AddMember: 83, RemoveMember: 84, TransferPdLeader: 85, GreetMember: 86, SyncRegions: 87,
-  SyncHeat: 91,
+  SyncHeat: 91, SetLeaderPriority: 98,
   GetGcStatus: 88, SetGcBarrier: 89, RaiseSafePoint: 90,
   GetPlacement: 92, SetPlacement: 93, CheckPlacement: 94, SetStoreLabels: 95,
   Ping: 96, ForwardHttp: 97,

@@ -18,14 +18,15 @@ import { hello, secret } from './real.js'
 const names = Object.keys(requests) as RpcName[]
 const peersOnly: readonly RpcName[] = [
   'SnapshotBegin', 'SnapshotChunk', 'SnapshotEnd', 'Bootstrap', 'AllocId', 'StoreHeartbeat', 'RegionHeartbeat', 'AskSplit', 'ReportSplit',
-  'ForwardHttp', 'WarmLog',
+  'ForwardHttp', 'WarmLog', 'DelegateSnapshot',
   'JoinMember', 'SurveyStore', 'ReportWaits', 'TellSafeTs', 'KvReadIndex', 'GreetMember', 'SyncRegions', 'GetDigest', 'SurveyReplicas', 'Salvage',
   'SyncHeat',
   'PollOperators',
 ]
 const adminsOnly: readonly RpcName[] =
   ['KvIngest', 'RawIngest', 'PdExport', 'PdIngest',
-    'AddOperator', 'SetPlacement', 'SetStoreLabels', 'ReplaceMember', 'AddMember', 'RemoveMember', 'TransferPdLeader', 'ChangeScheduling', 'PutStore',
+    'AddOperator', 'SetPlacement', 'SetStoreLabels', 'ReplaceMember', 'AddMember', 'RemoveMember', 'TransferPdLeader', 'SetLeaderPriority',
+    'ChangeScheduling', 'PutStore',
     'CompactRange', 'Configure']
 
 /** Every handler here answers StaleCommand: it was asked. */

@@ -2,6 +2,7 @@ import type { Command } from 'commander'
 import { addressOf } from '../../client/pd-leader.js'
 import { PdUnavailableError } from '../../pd/api.js'
 import type { PdClient } from '../../pd/api.js'
+import { priorityMax, priorityMin } from '../../pd/core/records.js'
 import type { Connection } from '../../server/connection.js'
 import { tlsCause } from '../../transport/tls-errors.js'
 import type { Member } from '../../wire/messages.js'
@@ -28,6 +29,7 @@ export function addMembers(ctl: Command): void {
       await onCluster(command, async (connection, options) => { printMembers(await look(connection, options.pd), options.json === true) })
     })
   addChanges(member)
+  addPriority(member)
   member.command('replace <name>').description('replace a lost member with an empty one of the same name')
     .option('--peer-urls <urls>', 'peer URLs of the new member, if they differ from the old member\'s')
     .addHelpText('after', replaceHelp)
@@ -58,6 +60,22 @@ function addChanges(member: Command): void {
     (pd, name) => withMember(pd, name, id => pd.removeMember(id)), 'is removed and will exit in a few seconds')
   add('transfer-leader <name>', 'make this member the '
     + 'PD leader', (pd, name) => withMember(pd, name, id => pd.transferPdLeader(id)), 'leads PD')
+}
+
+function addPriority(member: Command): void {
+  member.command('leader-priority <name> <priority>').alias('leader_priority')
+    .description('set a member\'s priority (default 0); the available member with the highest one leads PD')
+    .action(async (name: string, text: string, _options: unknown, command: Command) => {
+      const priority = /^-?\d+$/.test(text) ? Number(text) : NaN
+      if (!(priority >= priorityMin && priority <= priorityMax)) {
+        command.error(`error: the priority must be a whole number from ${priorityMin} to ${priorityMax}, not ${text}`)
+      }
+      await onCluster(command, async ({ pd }, options) => {
+        const memberId = await withMember(pd, name, id => pd.setLeaderPriority(id, priority))
+        if (options.json) printJson({ ok: true, name, memberId, priority })
+        else printLine(`${name} has the leader priority ${priority}`)
+      })
+    })
 }
 
 /** @returns the member's id @throws CommandError NotFound */
@@ -98,8 +116,8 @@ function printMembers(seen: readonly Seen[], isJson: boolean): void {
     printJson({ members: seen.map(one => ({ ...one.member, isLeader: leads(one), answers: one.answers })) })
     return
   }
-  printTable(['name', 'id', 'role', 'leader', 'responds', 'clients', 'peers'], seen.map(one => [one.member.name, one.member.memberId,
-    one.member.role, leads(one) ? 'yes' : '', one.answers ? 'yes' : 'no', one.member.clientUrls.join(' '),
-    one.member.peerUrls.join(' ')]))
+  printTable(['name', 'id', 'role', 'leader', 'responds', 'clients', 'peers', 'priority'], seen.map(one => [one.member.name,
+    one.member.memberId, one.member.role, leads(one) ? 'yes' : '', one.answers ? 'yes' : 'no', one.member.clientUrls.join(' '),
+    one.member.peerUrls.join(' '), one.member.leaderPriority ?? 0]))
   if (!seen.some(leads)) process.stderr.write('PD has no leader: it serves no other requests until a majority of its members is up\n')
 }

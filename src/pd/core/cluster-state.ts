@@ -14,7 +14,7 @@ import type { EtcdProposal, PdCommand } from './commands.js'
 import { EpochHistory } from './epoch-history.js'
 import { EtcdState } from './etcd/etcd-state.js'
 import { GcState } from './gc-state.js'
-import { readMember, readStore, writeMember, writeStore } from './records.js'
+import { priorityMin, readMember, readStore, writeMember, writeStore } from './records.js'
 import type { PdMember } from './records.js'
 import { PlacementState } from './rules/placement-state.js'
 import { everything, SchedulingState } from './schedule/scheduling-state.js'
@@ -28,7 +28,7 @@ export type CommandResult = Result<number, RequestError>
  * incarnations. A state is written in the lowest version that can hold it.
  */
 const stateVersions = {
-  first: 1, bearers: 2, features: 3, rebuilt: 4, gc: 5, placement: 6, scheduling: 7, tuning: 8, epochs: 9, etcd: 10,
+  first: 1, bearers: 2, features: 3, rebuilt: 4, gc: 5, placement: 6, scheduling: 7, tuning: 8, epochs: 9, etcd: 10, priorities: 11,
 } as const
 /** One command takes at most this many ids. */
 export const idsPerCommandMax = 1 << 20
@@ -76,6 +76,8 @@ export class ClusterState {
   readonly #awaited = new Map<number, number>()
   /** Members that were replaced or removed. Their ids never rejoin the group. */
   readonly #retired = new Set<number>()
+  /** The members whose leader priority is not 0. */
+  readonly #priorities = new Map<number, number>()
 
   /** The incarnation that owns each store id. Stores that never reported one are absent. */
   readonly #incarnations = new Map<StoreId, number>()
@@ -141,6 +143,7 @@ export class ClusterState {
   /** The number of commands applied by this process, except for the periodic ones. Not replicated. */
   get changes(): number { return this.#changes }
   get retiredMembers(): ReadonlySet<number> { return this.#retired }
+  leaderPriorityOf(memberId: number): number { return this.#priorities.get(memberId) ?? 0 }
 
   /** The position in this state's history, which stores remember; undefined before the first epoch. */
   get position(): PdPosition | undefined {
@@ -186,6 +189,7 @@ export class ClusterState {
       case 'replaceMember': return this.#applyReplaceMember(command.oldId, command.member)
       case 'addMember': return this.#applyAddMember(command.member)
       case 'removeMember': return this.#applyRemoveMember(command.memberId)
+      case 'leaderPriority': return this.#applyPriority(command.memberId, command.priority)
       case 'claimMember': return this.#applyClaimMember(command.token, command.member)
       case 'enableFeatures':
         this.#features |= command.features
@@ -295,14 +299,24 @@ export class ClusterState {
   #applyReplaceMember(oldId: number, member: PdMember): CommandResult {
     if (this.#retired.has(oldId)) return invalid(`member ${oldId} was replaced already`)
     if (member.memberId === oldId || this.#members.has(member.memberId)) return invalid(`member id ${member.memberId} is taken`)
+    const priority = this.leaderPriorityOf(oldId)
     this.#applyRemoveMember(oldId)
-    return this.#applyAddMember(member)
+    const added = this.#applyAddMember(member)
+    return added.ok ? this.#applyPriority(member.memberId, priority) : added
+  }
+
+  #applyPriority(id: number, priority: number): CommandResult {
+    if (this.#retired.has(id)) return invalid(`member ${id} was removed`)
+    if (priority === 0) this.#priorities.delete(id)
+    else this.#priorities.set(id, priority)
+    return ok(0)
   }
 
   #applyRemoveMember(id: number): CommandResult {
     this.#retired.add(id)
     this.#members.delete(id)
     this.#awaited.delete(id)
+    this.#priorities.delete(id)
     return ok(0)
   }
 
@@ -324,7 +338,8 @@ export class ClusterState {
   /** @returns owned bytes; equal states give equal bytes */
   encode(): Uint8Array {
     const hasPlacement = !this.#placement.isEmpty || !this.#labels.isEmpty
-    const version = !this.etcd.isUntouched ? stateVersions.etcd : this.epochs.count > 0 ? stateVersions.epochs
+    const version = this.#priorities.size > 0 ? stateVersions.priorities
+      : !this.etcd.isUntouched ? stateVersions.etcd : this.epochs.count > 0 ? stateVersions.epochs
       : !this.scheduling.tuning.isEmpty ? stateVersions.tuning : !this.scheduling.isUntouched ? stateVersions.scheduling
       : hasPlacement ? stateVersions.placement : !this.gc.isEmpty ? stateVersions.gc
       : this.#generation > 0 ? stateVersions.rebuilt
@@ -364,6 +379,11 @@ export class ClusterState {
     if (version >= stateVersions.tuning) this.scheduling.tuning.write(writer)
     if (version >= stateVersions.epochs) this.epochs.write(writer)
     if (version >= stateVersions.etcd) this.etcd.write(writer)
+    if (version >= stateVersions.priorities) {
+      const priorities = [...this.#priorities].sort(([left], [right]) => left - right)
+      writer.uint(priorities.length)
+      for (const [id, priority] of priorities) writer.uint(id).uint(priority - priorityMin)
+    }
     return writer.finish()
   }
 
@@ -371,7 +391,7 @@ export class ClusterState {
   static decode(bytes: Uint8Array): ClusterState {
     const reader = new ByteReader(bytes, 'PD state', 'varint')
     const state = new ClusterState()
-    const version = reader.version(stateVersions.etcd)
+    const version = reader.version(stateVersions.priorities)
     state.#clusterId = reader.u64()
     state.#idBound = reader.uint()
     state.#tsoBoundMs = reader.uint()
@@ -409,6 +429,9 @@ export class ClusterState {
     if (version >= stateVersions.tuning) state.scheduling.tuning.read(reader)
     if (version >= stateVersions.epochs) state.epochs.read(reader)
     if (version >= stateVersions.etcd) state.etcd.read(reader)
+    for (let left = version >= stateVersions.priorities ? reader.uint() : 0; left > 0; left--) {
+      state.#priorities.set(reader.uint(), reader.uint() + priorityMin)
+    }
     reader.end()
     return state
   }

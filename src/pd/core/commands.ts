@@ -9,7 +9,9 @@ import type { StoreMeta } from '../../wire/messages.js'
 import { readEtcdCommand, writeEtcdCommand } from './etcd/command-codec.js'
 import type { EtcdCommand } from './etcd/types.js'
 import type { BarrierWish } from './gc-state.js'
-import { readLabels, readMember, readStore, readStoreState, storeStateCode, writeLabels, writeMember, writeStore } from './records.js'
+import {
+  priorityMin, readLabels, readMember, readStore, readStoreState, storeStateCode, writeLabels, writeMember, writeStore,
+} from './records.js'
 import type { PdMember } from './records.js'
 import { readChange, writeChange } from './rules/placement-state.js'
 import type { PlacementChange } from './rules/placement-state.js'
@@ -62,6 +64,8 @@ export type PdCommand =
   | { readonly kind: 'changeScheduling'; readonly change: SchedulingChange }
   /** Records a new leadership, or that the stores have confirmed its state (core/epoch-history.ts). Requires the feature `pdEpochs`. */
   | { readonly kind: 'recordEpoch'; readonly token: number; readonly isVerified: boolean }
+  /** Sets a member's leader priority, a signed 32-bit integer. Requires the feature `leaderPriority`. */
+  | { readonly kind: 'leaderPriority'; readonly memberId: number; readonly priority: number }
 
 /**
  * A command of the etcd store, which requires the feature `etcd`. It is not safe to repeat, so it takes effect only in an entry
@@ -74,7 +78,8 @@ const commandVersion = 1
 const kinds: readonly LoggedCommand['kind'][] =
   ['initCluster', 'bootstrap', 'allocIds', 'putStore', 'setStoreState', 'tsoWindow', 'putMember', 'replaceMember',
     'claimMember', 'registerStore', 'enableFeatures', 'gcBarrier', 'gcSafePoint',
-    'changePlacement', 'labelStore', 'addMember', 'removeMember', 'tsoRelease', 'changeScheduling', 'recordEpoch', 'etcd']
+    'changePlacement', 'labelStore', 'addMember', 'removeMember', 'tsoRelease', 'changeScheduling', 'recordEpoch', 'etcd',
+    'leaderPriority']
 
 export const tooOld = 'the other nodes of this cluster run a newer version of karst; upgrade this member'
 
@@ -106,6 +111,7 @@ export function encodeProposal(id: ProposalId, command: LoggedCommand): Uint8Arr
     case 'recordEpoch': writer.uint(command.token).u8(Number(command.isVerified)); break
     case 'tsoRelease': writer.uint(command.fromMs); break
     case 'removeMember': writer.uint(command.memberId); break
+    case 'leaderPriority': writer.uint(command.memberId).uint(command.priority - priorityMin); break
     case 'addMember':
     case 'putMember': writeMember(writer, command.member); break
     case 'replaceMember':
@@ -163,6 +169,7 @@ function readCommand(reader: ByteReader, kind: LoggedCommand['kind']): LoggedCom
     case 'recordEpoch': return { kind, token: reader.uint(), isVerified: reader.u8() === 1 }
     case 'tsoRelease': return { kind, fromMs: reader.uint() }
     case 'removeMember': return { kind, memberId: reader.uint() }
+    case 'leaderPriority': return { kind, memberId: reader.uint(), priority: reader.uint() + priorityMin }
     case 'addMember':
     case 'putMember': return { kind, member: readMember(reader) }
     case 'replaceMember': return { kind, oldId: reader.uint(), member: readMember(reader) }

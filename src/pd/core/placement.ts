@@ -1,5 +1,6 @@
 import type { PeerId, StoreId } from '../../common/ids.js'
 import { sharedLevels } from '../../common/labels.js'
+import { keepsVote } from '../../common/region.js'
 import type { PeerRef } from '../../common/region.js'
 import { assert } from '../../common/assert.js'
 import { peerViewOf } from './peer-view.js'
@@ -92,6 +93,16 @@ export function leaderRefusal(region: RegionRecord, to: PeerRef, stores?: Stores
     return view === undefined ? Infinity : leaderMisfit(view, of)
   }
   return misfitOf(to.peerId) > misfitOf(region.leaderId) ? `store ${to.storeId} should not lead: ${leaderText(of.rules)}` : undefined
+}
+
+/**
+ * How badly each replica's store fits the rules as the leader; 0 if it fits. PD and the stores both rank by it. A replica in a joint
+ * change counts with its new role.
+ */
+export function leaderMisfits(replicas: readonly PeerRef[], rules: KeyRules, stores: Stores): ReadonlyMap<StoreId, number> {
+  const peers = replicas.map((peer): PeerView =>
+    ({ peer: { ...peer, role: keepsVote(peer) ? 'voter' : 'learner' }, isLost: false, isHealthy: true, isPending: false, isLeader: false }))
+  return new Map(peers.map(view => [view.peer.storeId, leaderMisfit(view, { peers, rules, stores, config: { lowSpaceRatio: 1 } })]))
 }
 
 /** How many location labels a store shares with the other replicas' stores, starting with the most general. */

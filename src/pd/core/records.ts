@@ -55,3 +55,7 @@ export function readMember(reader: ByteReader): PdMember {
   const urls = (): string[] => Array.from({ length: reader.uint() }, () => reader.text())
   return { name, memberId, clientUrls: urls(), peerUrls: urls() }
 }
+
+/** The range of a member's leader priority. It is stored as its distance from the minimum. */
+export const priorityMin = -(2 ** 31)
+export const priorityMax = 2 ** 31 - 1

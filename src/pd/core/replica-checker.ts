@@ -11,6 +11,7 @@ import { fitRegion, labelsOf, leaderMisfit, nearnessOf, serves } from './rules/f
 import type { FitCase, RegionFit } from './rules/fit.js'
 import { isVoting, ruleName } from './rules/rule.js'
 import type { PlacementRule } from './rules/rule.js'
+import type { StoreLiveness } from './store-liveness.js'
 import { hasRoomFor, isLowSpace, spaceText } from './store-space.js'
 import type { SpaceConfig } from './store-space.js'
 import type { StoreView } from './store-view.js'
@@ -42,6 +43,8 @@ export interface Circumstances {
   readonly mayReplace: boolean
   /** The reason why a store should get no leaders now, such as being evicted or slow. */
   readonly leadsNot?: (store: StoreId) => string | undefined
+  /** What the stores report about their connections to each other. */
+  readonly links?: Pick<StoreLiveness, 'instability' | 'compareTargets'>
 }
 
 export const noCircumstances: Circumstances = { stuckMs: 0, joiningOn: () => 0, avoided: () => undefined, mayReplace: false }
@@ -130,17 +133,22 @@ function leaveUseless({ views, voters, fit }: Site): ReplicaStep | undefined {
 
 /** Transfers the leader away from a store that is being removed or that the rules disfavour, if a better voter exists. */
 function moveLeader(site: Site): ReplicaStep | undefined {
-  const { voters, rules, around } = site
+  const { voters, peers, rules, around: { leadsNot, links } } = site
   const leader = voters.find(view => view.isLeader)
   if (leader === undefined) return undefined
   const misfit = leader.isLost ? Infinity : leaderMisfit(leader, site, site.fit)
   if (misfit === 0) return undefined
-  const heirs = voters.filter(view => view !== leader && !view.isLost && view.isHealthy && !view.isPending
-    && around.leadsNot?.(view.peer.storeId) === undefined)
+  const from = leader.peer.storeId
+  const isAble = ({ isLost, isHealthy, peer: { storeId } }: PeerView): boolean =>
+    !isLost && isHealthy && leadsNot?.(storeId) === undefined && links?.instability(from, storeId) === undefined
+  const heirs = voters.filter(view => view !== leader && !view.isPending && isAble(view))
+    .sort((left, right) => links?.compareTargets(from, left.peer.storeId, right.peer.storeId) ?? 0)
   const misfits = heirs.map(view => leaderMisfit(view, site))
   const least = Math.min(...misfits)
   const heir = heirs[misfits.indexOf(least)]
   if (heir === undefined || (!leader.isLost && least >= misfit)) return undefined
+  // An offline store keeps leading until its replacement can, if the rules prefer that to every present voter.
+  if (leader.isLost && peers.some(view => isLearner(view) && isAble(view) && leaderMisfit(view, site) < least)) return undefined
   const reason = leader.isLost ? 'the leader\'s store is offline' : `store ${leader.peer.storeId} should not lead: ${leaderText(rules)}`
   return { kind: 'transferLeader', peer: heir.peer, reason }
 }

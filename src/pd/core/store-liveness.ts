@@ -1,3 +1,4 @@
+import { compareDistances } from '../../common/distance.js'
 import type { StoreId } from '../../common/ids.js'
 import type { StoreStats } from '../../wire/messages.js'
 
@@ -50,6 +51,20 @@ export class StoreLiveness {
   forget(storeId: StoreId): void { this.#heard.delete(storeId) }
 
   statsOf(storeId: StoreId): StoreStats | undefined { return this.#heard.get(storeId)?.stats }
+
+  /** Why no leader should move between these stores yet. Only the source can tell: PD may be on either side of a partition. */
+  instability(from: StoreId | undefined, to: StoreId): string | undefined {
+    const isUnstable = from !== undefined && this.statsOf(from)?.unstableStoreIds?.includes(to) === true
+    return isUnstable ? `the connection from store ${from} to store ${to} was interrupted recently` : undefined
+  }
+
+  /** Orders equally fit targets of a leader transfer: stable ones first, and then the nearest to the source. */
+  compareTargets(from: StoreId | undefined, left: StoreId, right: StoreId): number {
+    const links = from === undefined ? undefined : this.statsOf(from)?.links
+    const rttMs = (to: StoreId): number => links?.find(link => link.storeId === to)?.rttMs ?? 0
+    const isUnstable = (to: StoreId): number => Number(this.instability(from, to) !== undefined)
+    return isUnstable(left) - isUnstable(right) || compareDistances(rttMs(left), rttMs(right))
+  }
 
   /** Whether any store's last report says that the V1 key view holds transactional data. */
   get hasV1Transactions(): boolean {

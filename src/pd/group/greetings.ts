@@ -9,13 +9,16 @@ const greetMs = 1_000
 
 /**
  * A message that members exchange once a second outside Raft. It carries what Raft cannot: a member's new address, that a
- * member was removed while it was down, and that stores cannot reach the leader although its followers can.
+ * member was removed while it was down, and that stores cannot reach the leader although its followers can. It also
+ * measures the distance to each member, and whether the connection is stable.
  */
 export class Greetings {
   readonly #node: MemberNode
   readonly #openChannel: ((url: string) => RpcChannel) | undefined
   readonly #channels = new Map<number, { readonly url: string; readonly channel: RpcChannel }>()
   readonly #searching = new Set<StoreId>()
+  /** When each member last reported that stores ask it for the leader. */
+  readonly #reachedAtMs = new Map<number, number>()
   #dueMs = 0
   /** The monotonic time at which this member learned that it was removed. */
   removedAtMs: number | undefined
@@ -37,22 +40,25 @@ export class Greetings {
   }
 
   readonly answer: RpcHandler<'GreetMember'> = ({ peerUrls, searchingStoreIds }, respond, { nodeId }) => {
-    const { memberId, state, group, directory, isLeader } = this.#node
+    const { memberId, state, group, directory, isLeader, preference } = this.#node
     const members = this.#node.members()
     const isRetired = state.retiredMembers.has(nodeId)
     const isOut = isRetired && !members.some(member => member.memberId === nodeId)
     if (!isOut && nodeId !== memberId) directory.told(nodeId, peerUrls)
-    respond(ok({ memberId, members, isRemoved: isOut && isLeader && group.areMembersSettled }))
+    respond(ok({ memberId, members, isRemoved: isOut && isLeader && group.areMembersSettled, ...preference.report() }))
     if (!isRetired && searchingStoreIds.length > 0) this.#onSearches(nodeId, searchingStoreIds)
   }
 
   #onSearches(at: number, stores: readonly StoreId[]): void {
-    const { leadership, state, group, env } = this.#node
+    const { leadership, state, group, env, preference } = this.#node
     if (leadership === undefined) return
     const { lockout } = leadership
     for (const store of stores) if (state.stores.has(store)) lockout.searches(store, this.#nowMs)
-    if (!lockout.isMajority(this.#nowMs) || !group.handOver(id => id === at)) return
-    env.log('warn', 'pd.stores-locked-out', { stores: lockout.count(this.#nowMs), handsOverTo: at })
+    this.#reachedAtMs.set(at, this.#nowMs)
+    const isReached = (id: number): boolean => this.#nowMs - (this.#reachedAtMs.get(id) ?? -Infinity) < 2 * greetMs
+    if (!lockout.isMajority(this.#nowMs) || !group.handOver(isReached)) return
+    preference.onLockedOut()
+    env.log('warn', 'pd.stores-locked-out', { stores: lockout.count(this.#nowMs), handsOverTo: group.transferee })
   }
 
   onTick(): void {
@@ -68,10 +74,14 @@ export class Greetings {
   }
 
   #greet(id: number, request: Requests['GreetMember']): void {
-    const { directory } = this.#node
+    const { directory, preference, group } = this.#node
     const url = directory.urlOf(id)
     if (url === undefined) return
-    this.channelTo(id)?.send('GreetMember', request, { timeoutMs: greetMs }, answer => {
+    const sentAtMs = this.#nowMs
+    this.channelTo(id)?.send('GreetMember', request, { timeoutMs: greetMs + group.slackMs }, answer => {
+      const value = answer.answered && answer.result.ok ? answer.result.value : undefined
+      if (value?.memberId === id) preference.onResponse(id, this.#nowMs - sentAtMs, value)
+      else preference.onLost(id)
       if (!answer.answered) return directory.failed(id, url)
       // The member is reachable, but it is still starting or runs an older version.
       if (!answer.result.ok) return

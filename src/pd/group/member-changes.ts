@@ -3,8 +3,10 @@ import type { ServerError } from '../../common/errors.js'
 import { err, ok } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
 import { hasFeature } from '../../wire/features.js'
-import type { Empty, Member } from '../../wire/messages.js'
+import type { Feature } from '../../wire/features.js'
+import type { Empty, Member, Requests } from '../../wire/messages.js'
 import type { PdCommand } from '../core/commands.js'
+import { priorityMax, priorityMin } from '../core/records.js'
 import type { MemberNode } from '../member-node.js'
 
 /** Founding members have 32-bit name hashes as ids. Random ids lie above that range, so the two never collide. */
@@ -62,11 +64,34 @@ export class MemberChanges {
   /** @returns undefined if that member is already the leader */
   transfer(memberId: number): ServerError | undefined {
     const node = this.#node
-    if (memberId === node.memberId) return undefined
+    if (memberId === node.memberId) return void node.preference.onChosen()
     const member = node.members().find(one => one.memberId === memberId)
     if (member === undefined) return this.#unknown(memberId)
     if (member.role !== 'voter') return invalid(`only a voter can lead PD; the role of ${member.name} is: ${member.role}`)
     return node.group.answers(memberId) ? this.#handOver(id => id === memberId) : busy(`${member.name} does not respond to the leader`)
+  }
+
+  setPriority({ memberId, priority }: Requests['SetLeaderPriority'], respond: Respond<Empty>): void {
+    const node = this.#node
+    const members = node.members()
+    if (!Number.isInteger(priority) || priority < priorityMin || priority > priorityMax) {
+      return respond(err(invalid(`a leader priority must be a whole number from ${priorityMin} to ${priorityMax}, not ${priority}`)))
+    }
+    if (!members.some(one => one.memberId === memberId)) return respond(err(this.#unknown(memberId)))
+    if (!this.#isKnownTo(members, 'leaderPriority')) return respond(err(busy('leader priorities wait until every node reports support')))
+    node.propose({ kind: 'leaderPriority', memberId, priority }, result => {
+      if (result?.ok === true) node.preference.onPriorityChanged()
+      respond(result === undefined ? err(node.notLeader()) : result.ok ? ok({}) : result)
+    })
+  }
+
+  /** Hands over to a more suitable member, once that is stable. */
+  onTick(): void {
+    const node = this.#node
+    const heir = node.isLeader && !this.#isProposing ? node.preference.successor() : undefined
+    if (heir === undefined || node.state.retiredMembers.has(heir) || this.#handOver(id => id === heir).kind !== 'NotLeader') return
+    node.preference.onHandOver()
+    node.env.log('info', 'pd.leader-preferred', { member: node.directory.describe(heir).name })
   }
 
   /**
@@ -103,11 +128,11 @@ export class MemberChanges {
     return this.#isKnownTo(readers) ? undefined : busy('membership changes wait until every node reports support for them')
   }
 
-  #isKnownTo(readers: readonly Member[]): boolean {
+  #isKnownTo(readers: readonly Member[], feature: Feature = 'pdMembers'): boolean {
     const node = this.#node
-    if (hasFeature(node.state.features, 'pdMembers')) return true
+    if (hasFeature(node.state.features, feature)) return true
     // Features are enabled only after the first store has started, but PD members are often added before that.
-    const knows = (one: Member): boolean => one.role === 'awaited' || hasFeature(node.featuresOf(one.memberId) ?? 0n, 'pdMembers')
+    const knows = (one: Member): boolean => one.role === 'awaited' || hasFeature(node.featuresOf(one.memberId) ?? 0n, feature)
     return !node.state.isBootstrapped && readers.every(knows)
   }
 

@@ -5,56 +5,18 @@ import { logIndex, peerId, storeId, term } from '../../common/ids.js'
 import type { LogIndex, PeerId, Term } from '../../common/ids.js'
 import type { PeerRef } from '../../common/region.js'
 import { LogStateKind } from '../../engine/api.js'
-import type { RaftLog } from '../../engine/api.js'
 import { decodeConfChange } from '../../raft/confchange/conf-change.js'
 import type { ConfChangeSingle } from '../../raft/confchange/conf-change.js'
 import { localAppendThread, localApplyThread } from '../../raft/message.js'
 import { Driver } from '../../raft/driver.js'
 import type { RawNode } from '../../raft/raw-node.js'
 import { EntryType, MessageType } from '../../raft/types.js'
-import type { Entry, Message, RaftSnapshot, Role } from '../../raft/types.js'
-import type { RaftLinks } from '../../transport/api.js'
+import type { Entry, Message, RaftSnapshot } from '../../raft/types.js'
 import type { RaftEnvelope } from '../../wire/messages.js'
-import type { PdConfig } from '../config.js'
+import type { RaftGroupDependencies, RaftGroupStatus } from './group-ports.js'
 import { encodeStateRecord, pdRegionId, PdRaftStorage, writeStateAndCut } from './raft-storage.js'
 import type { StateRecord } from './raft-storage.js'
 import { SnapshotAssembly, SnapshotSender } from './snapshot-pieces.js'
-
-/** The replicated state machine. It is called only from within the group's turn. */
-export interface Machine {
-  apply(data: Uint8Array, term: Term): void
-  encode(): Uint8Array
-  restore(data: Uint8Array): void
-}
-
-export interface RaftGroupDependencies {
-  readonly env: Env
-  readonly memberId: number
-  /** The founding members. Later members are recorded in the log. */
-  readonly founderIds: readonly number[]
-  readonly raftLog: RaftLog
-  readonly links: RaftLinks
-  readonly config: PdConfig
-  readonly machine: Machine
-  /** The leader, the term or the leader's readiness has changed. The state machine has applied everything up to that point. */
-  readonly onChange: () => void
-  readonly onTick: () => void
-  /** The lease was confirmed, so waiting requests can be retried. */
-  readonly onLease: () => void
-  readonly onFatal: (error: Error) => void
-}
-
-export interface RaftGroupStatus {
-  readonly role: Role
-  readonly term: Term
-  readonly leader: PeerId
-  readonly committed: LogIndex
-  readonly applied: LogIndex
-  readonly first: LogIndex
-  readonly last: LogIndex
-  readonly voters: readonly number[]
-  readonly isJoint: boolean
-}
 
 const noEpoch = { confVer: 0, version: 0 }
 const mebibyte = 1 << 20
@@ -65,6 +27,10 @@ const compactBytes = 32 * mebibyte
  * `leaseMs` it stops serving.
  */
 const stall = { handOverMs: 1_000, leaseMs: 3_000 } as const
+/** The leader sends a heartbeat every tick. A member that has missed this many is the last choice for a transfer. */
+const lateTicks = 4
+/** A member that is further behind would block proposals for too long during a transfer. */
+const lagEntriesMax = 64
 
 export const memberRef = (id: number): PeerRef => ({ peerId: peerId(id), storeId: storeId(id), role: 'voter' })
 
@@ -127,7 +93,7 @@ export class RaftGroup {
       storage: this.#storage, applied: this.#applied,
       maxSizePerMessage: mebibyte, maxCommittedSizePerReady: mebibyte, maxUncommittedEntriesSize: 16 * mebibyte,
       maxInflightMessages: 256, maxInflightBytes: 0, random: this.#env.random, forwardProposals: true,
-      leaseTicks: config.leaseTicks, leaseMs: config.leaseMs, guardVotesAtStart: true,
+      leaseTicks: config.leaseTicks, leaseMs: config.leaseMs, guardVotesAtStart: true, whereabouts: deps.whereabouts,
     })
     this.#node = this.#driver.node
   }
@@ -145,6 +111,18 @@ export class RaftGroup {
   get hasLease(): boolean {
     return this.isReadyLeader && (this.stalledMs < stall.leaseMs || this.#isSole) && this.#driver.leadsAlone(this.#isSole)
   }
+  /** True on a distant leader whose lease has just lapsed. A lost packet explains that, and the next response will renew it. */
+  get isRenewingLease(): boolean {
+    if (!this.isReadyLeader || this.hasLease || this.transferee !== 0 || this.#node.timeoutNowSent || this.isStalled) return false
+    const { slackMs } = this
+    return slackMs > 0 && (this.sinceHeardMs ?? Infinity) < this.#deps.config.leaseMs + slackMs
+  }
+  /** The target of a leader transfer in progress, or 0. */
+  get transferee(): number { return this.#node.leadTransferee }
+  get isStalled(): boolean { return this.stalledMs >= stall.handOverMs }
+  /** What distance adds to this member's timeouts. */
+  get slackMs(): number { return this.#driver.slackTicks * this.#deps.config.tickMs }
+  get voterIds(): readonly number[] { return this.#node.confState.voters }
   /** How long a sync has been pending without any progress of the log. */
   get stalledMs(): number { return this.#stalledTicks * this.#deps.config.tickMs }
   /**
@@ -173,9 +151,15 @@ export class RaftGroup {
   }
 
   /** On the leader: true for itself, and for a member heard from within an election timeout over a link that is still up. */
-  answers(memberId: number): boolean {
-    const { electionTicks, tickMs } = this.#deps.config
-    return memberId === this.#node.id || this.#driver.now() - (this.#answeredAtMs.get(memberId) ?? -Infinity) < electionTicks * tickMs
+  answers(memberId: number, ticks = this.#deps.config.electionTicks): boolean {
+    const silentMs = this.#driver.now() - (this.#answeredAtMs.get(memberId) ?? -Infinity)
+    return memberId === this.#node.id || silentMs < ticks * this.#deps.config.tickMs + this.slackMs
+  }
+
+  /** On the leader: whether a transfer to this member would complete at once. */
+  isInStep(memberId: number): boolean {
+    const match = this.#node.matchOf(peerId(memberId))
+    return this.answers(memberId, lateTicks) && match > 0 && match + lagEntriesMax >= this.#node.committed
   }
 
   /**
@@ -260,7 +244,7 @@ export class RaftGroup {
    */
   #watchDisk(): void {
     if (this.#syncsPending > 0) this.#stalledTicks++
-    if (this.stalledMs < stall.handOverMs || !this.isLeader || this.#node.leadTransferee !== 0) return
+    if (!this.isStalled || !this.isLeader || this.#node.leadTransferee !== 0) return
     const { progress } = this.#node.status()
     const durable = progress.get(this.#node.id)?.match ?? 0
     if (this.handOver(id => progress.get(peerId(id))!.match > durable)) this.#env.log('warn', 'pd.disk-stalled', { ms: this.stalledMs })
@@ -309,12 +293,13 @@ export class RaftGroup {
     })
   }
 
-  /** Transfers leadership to the most up-to-date voter that `isWanted` accepts. This voids the lease for the rest of the term. */
+  /** Transfers leadership to the most suitable voter that `isWanted` accepts. This voids the lease for the rest of the term. */
   handOver(isWanted: (memberId: number) => boolean = () => true): boolean {
     if (!this.isLeader || this.#isSole) return false
     const others = [...this.#node.status().progress.values()]
       .filter(one => one.id !== this.#node.id && !one.isLearner && this.answers(one.id) && isWanted(one.id))
-    const heir = others.sort((left, right) => right.match - left.match || left.id - right.id)[0]
+    const heir = others.sort((left, right) => Number(this.isInStep(right.id)) - Number(this.isInStep(left.id))
+      || this.#deps.compare(left.id, right.id) || right.match - left.match || left.id - right.id)[0]
     if (heir === undefined) return false
     this.#guarded(() => { this.#node.transferLeader(heir.id) })
     return true

@@ -12,7 +12,7 @@ import type { ClusterState, CommandResult } from '../core/cluster-state.js'
 import type { PdCommand } from '../core/commands.js'
 import { keyBytes, keyText } from '../core/key-text.js'
 import { Layout } from '../core/rules/layout.js'
-import { bundlesJson, parsePlacement } from '../core/rules/placement-json.js'
+import { bundlesJson, parsePlacement, placementDigest } from '../core/rules/placement-json.js'
 import type { PlacementChange, PlacementState } from '../core/rules/placement-state.js'
 import { defaultRule, ruleName } from '../core/rules/rule.js'
 import { changedLabels, labelsMistake, strictMistake } from '../core/store-labels.js'
@@ -45,6 +45,7 @@ export class PlacementKeeper {
   /** The last state in which `repairKeys` found nothing to repair. */
   #sound: PlacementState | undefined
   #known: { readonly state: PlacementState; readonly layout: Layout } | undefined
+  readonly #digests = new WeakMap<Layout, number>()
 
   constructor(ports: PlacementPorts) {
     this.#ports = ports
@@ -78,6 +79,13 @@ export class PlacementKeeper {
   describe(): string {
     const state = this.#state
     return JSON.stringify(bundlesJson(state.effective(this.config), state.groups))
+  }
+
+  /** Tells the stores when to fetch the rules again; 0 if no rule restricts where leaders are. */
+  get digest(): number {
+    const { rules } = this
+    if (!this.#digests.has(rules)) this.#digests.set(rules, rules.caresWhoLeads ? placementDigest(this.describe()) : 0)
+    return this.#digests.get(rules)!
   }
 
   change({ rules }: Requests['SetPlacement'], done: Done): void {

@@ -94,7 +94,8 @@ export class ReplicaScheduler {
   circumstances(): string {
     const { config, leadsNot, settings } = this.#port
     const stores = [...this.storeViews()].map(([id, { liveness, isBusy, space, regions }]) =>
-      [liveness, isBusy, isLowSpace(space, regions, config), leadsNot(id) === undefined, this.#badStores.isPaused(id, this.#nowMs)])
+      [liveness, isBusy, isLowSpace(space, regions, config), leadsNot(id) === undefined, this.#badStores.isPaused(id, this.#nowMs),
+        this.#port.liveness.statsOf(id)?.unstableStoreIds?.join(' ')])
     return [this.#needsSeen, this.operators.size, settings().isPaused, ...stores].join()
   }
 
@@ -106,6 +107,7 @@ export class ReplicaScheduler {
       avoided: store => this.#badStores.reason(store, nowMs),
       mayReplace: this.#port.hasJointMembers(),
       leadsNot: this.#port.leadsNot,
+      links: this.#port.liveness,
     }
   }
 
@@ -161,7 +163,7 @@ export class ReplicaScheduler {
   #reconsider(record: RegionRecord, views: Lazy<ReadonlyMap<StoreId, StoreView>>): void {
     const pending = this.operators.pendingOf(record.regionId)
     if (pending === undefined) return
-    const reason = this.#silentTarget(pending, record, views.value)
+    const reason = this.#silentTarget(pending, record, views.value) ?? this.#unstableTarget(pending, record)
       ?? (pending.source === 'checker' ? this.#obsolescence(pending, record, views.value) : this.#danger(pending, record, views.value))
     if (reason === undefined) return
     this.operators.cancel(record.regionId, reason)
@@ -177,6 +179,12 @@ export class ReplicaScheduler {
     const targets = steps.slice(at)
       .flatMap(step => step.kind === 'addLearner' || step.kind === 'transferLeader' ? [step.peer] : votersOf(step))
     return targets.flatMap(peer => silenceOf(peer, record, views, this.#port.config) ?? [])[0]
+  }
+
+  /** An eviction or an administrator's transfer cannot wait for its target to be stable. Any other is planned again when it is. */
+  #unstableTarget({ operator, source }: PendingOperator, { leaderStore: from }: RegionRecord): string | undefined {
+    if (operator.kind !== 'transferLeader' || source === 'manual' || from === undefined) return undefined
+    return this.#port.leadsNot(from) === undefined ? this.#port.liveness.instability(from, operator.peer.storeId) : undefined
   }
 
   /** The region's leader refuses a change that relies on a failed replica, so the checker repeats its choice while any is unhealthy. */

@@ -12,6 +12,7 @@ export const storeRequests = [
   'KvCheckSecondaryLocks', 'KvCommit', 'KvCleanup', 'KvBatchRollback', 'KvScanLock', 'KvResolveLock', 'KvFlush', 'KvBufferGet', 'KvInspect',
   'KvDeleteRange', 'ReportWaits', 'ListLockWaits', 'SurveyLocks', 'KvReadIndex', 'TellSafeTs', 'GetSafeTs', 'KvWatch',
   'SplitRegion', 'TransferLeader', 'ListPeers', 'SnapshotBegin', 'SnapshotChunk', 'SnapshotEnd', 'WarmLog', 'Ping',
+  'DelegateSnapshot',
   'CheckRegion', 'GetDigest', 'SurveyReplicas', 'Salvage', 'CompactRange', 'StoreVitals', 'KvIngest', 'RawIngest', 'RawExport',
 ] as const satisfies readonly RpcName[]
 /** The requests between PD members. */
@@ -21,7 +22,7 @@ export const pdRequests = [
   'GetMembers', 'IsBootstrapped', 'Bootstrap', 'AllocId', 'PutStore', 'GetStores', 'StoreHeartbeat', 'RegionHeartbeat', 'AskSplit',
   'ReportSplit', 'GetRegion', 'GetPreviousRegion', 'GetRegionById', 'ScanRegions', 'Tso', 'AddOperator', 'GetHealth',
   'JoinMember', 'ReplaceMember', 'GetGcStatus', 'SetGcBarrier', 'RaiseSafePoint', 'Ping',
-  'AddMember', 'RemoveMember', 'TransferPdLeader', ...memberRequests,
+  'AddMember', 'RemoveMember', 'TransferPdLeader', 'SetLeaderPriority', ...memberRequests,
   'GetPlacement', 'SetPlacement', 'CheckPlacement', 'SetStoreLabels', 'PdExport', 'PdIngest', 'Configure',
 ] as const satisfies readonly RpcName[]
 

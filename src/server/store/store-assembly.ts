@@ -43,6 +43,7 @@ import { joinCluster } from './store-join.js'
 import type { JoinOptions } from './store-join.js'
 import { StorePdAdapter } from './store-pd.js'
 import { storeHandlers } from './store-services.js'
+import { StoreTopology } from './store-topology.js'
 import { V1Transactions } from './v1-transactions.js'
 import { VitalsRecorder } from '../metrics/store-vitals.js'
 
@@ -226,6 +227,7 @@ export class StoreAssembly {
 
   #create(storeId: StoreId, incarnation: number, pd: PdClient, directory: StoreDirectory, clock: ClusterClock): StoreApi {
     const { env, secret, config, engine, raftLog, checksum, diskSpace, onFatal, onRefused, onSuperseded, worsen } = this.#place
+    const topology = new StoreTopology(pd, this.#paths)
     const adapter = this.adapter = new StorePdAdapter({
       env, pd, storeId, incarnation, raftLog, v1Transactions: this.#v1, onNewStore: () => { this.store?.onPdForgot() },
       onStores: stores => {
@@ -234,6 +236,7 @@ export class StoreAssembly {
         if (stores.length !== this.knownStores.length) clock.refresh()
         this.knownStores = stores
       },
+      onResponse: response => { topology.learn(response) },
       resolved: () => this.txns?.resolved(),
       takeTraffic: () => this.store?.traffic.take(env.clock.monotonicMs()),
       links: () => this.#paths.report(),
@@ -258,7 +261,7 @@ export class StoreAssembly {
     })
     const allowsTidb = (): boolean => this.store?.supports('tidbBoundaries') === true
     return createStore({
-      env, storeId, engine, raftLog, links: worsen?.(links) ?? links, pd: adapter, checksum,
+      env, storeId, engine, raftLog, links: worsen?.(links) ?? links, pd: adapter, topology, checksum,
       bulkChannel: to => directory.bulkChannel(to), evaluator: rawEvaluator, expiring: rawExpiring, ttlClock: clock,
       versions: { versionsAt, garbageOf }, config, onFatal,
       boundaryMistake: key => boundaryMistake(key, allowsTidb()),

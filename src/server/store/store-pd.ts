@@ -8,7 +8,7 @@ import type { RaftLog } from '../../engine/api.js'
 import { PdRefusedError } from '../../pd/api.js'
 import type { PdClient } from '../../pd/api.js'
 import type { BeatsDone, StorePd } from '../../store/api.js'
-import type { RegionBeat, RegionRoute, SplitIds, StoreMeta, StoreStats } from '../../wire/messages.js'
+import type { RegionBeat, RegionRoute, Responses, SplitIds, StoreMeta, StoreStats } from '../../wire/messages.js'
 import { loadPdPosition, savePdPosition } from './pd-position.js'
 import type { V1Transactions } from './v1-transactions.js'
 
@@ -31,6 +31,8 @@ export interface StorePdOptions {
   readonly pd: PdClient
   /** Called with the list of all stores from each store heartbeat response. */
   readonly onStores: (stores: readonly StoreMeta[]) => void
+  /** Likewise, with the whole response. */
+  readonly onResponse?: (response: Responses['StoreHeartbeat']) => void
   /** Likewise, with the stores whose disks are full or nearly full. */
   readonly onShortOfSpace: (full: readonly StoreId[], low: readonly StoreId[]) => void
   /** Likewise, with the GC safe point. */
@@ -191,6 +193,7 @@ export class StorePdAdapter implements StorePd {
       if (answer !== undefined) {
         if (raftLog !== undefined && answer.position !== undefined) savePdPosition(raftLog, answer.position)
         this.#tsoBound = { boundMs: Math.max(answer.tsoBoundMs, this.#tsoBound?.boundMs ?? 0), atMs: this.#options.env.clock.monotonicMs() }
+        this.#options.onResponse?.(answer)
         this.#learn(answer.stores)
         this.#options.onShortOfSpace(answer.fullStoreIds, answer.lowStoreIds)
         this.#options.onSafePoint(answer.safePoint)

@@ -163,7 +163,7 @@ function drawSwarm(random: SimRandom, disksFail: boolean): ClusterPlan {
       storeDisconnectMs: 3_000, maxStoreDownMs: 10_000, operatorTimeoutMs: 5_000, idWindowIds: 20,
       // A restarted member recovers from saved state plus log. One variant has a long log, the other frequent saves.
       ...random.fork('pd-log').pick([{ compactEntries: 60, compactKeepEntries: 10 }, { compactEntries: 6, compactKeepEntries: 3 }])!,
-      cooldownMs: 1_000, slowRecoveryMs: 1_000, tolerantRegions: 1,
+      cooldownMs: 1_000, slowRecoveryMs: 1_000, stableMs: 1_000, tolerantRegions: 1,
       ...(schedulersMs === 0 && { leaderScheduleLimit: 0, regionScheduleLimit: 0 }),
       gcLifeTimeMs: gc.pick([0, 300, 1_500, 6_000])!,
       // All regions in a run are small enough to merge.
@@ -238,7 +238,7 @@ function drawStoreConfig(random: SimRandom): StoreConfig {
     raftMessageBytesMax: random.pick([60, 400, 1 << 20])!, raftInflightMessagesMax: random.pick([1, 4, 256])!,
     logGcTickMs: random.pick([100, 1_000])!, logGcCountLimit: random.pick([3, 20, 200])!, idleFlushMs: random.pick([100, 700, 5_000])!,
     snapshotChunkBytes: random.pick([60, 256 << 10])!, regionHeartbeatMs: 1_000, storeHeartbeatMs: 700, peerStaleMs: 3_000,
-    snapshotConcurrencyMax: random.pick([1, 4])!,
+    snapshotConcurrencyMax: random.pick([1, 4])!, stableMs: 500,
   }
 }
 

@@ -197,6 +197,8 @@ const leaderships = (world: ClusterWorld): ReadonlyMap<number, string> =>
 /** Describes what has not converged yet. RegionAudit checks that the replicas are equal. */
 function unconverged(world: ClusterWorld): string | undefined {
   if (world.storeHosts.some(host => host.store === undefined)) return 'a store is not up'
+  const wary = world.storeHosts.find(({ store }) => store!.stats().unstableStoreIds?.some(id => world.storeIds().includes(id)))
+  if (wary !== undefined) return `${wary.node.name} regards another store as unstable`
   const leaders = world.leaders()
   const mistake = tilingMistake(leaders.map(info => info.region))
   if (mistake !== undefined) return `the leaders' ranges do not cover the key space: ${mistake}`

@@ -83,12 +83,21 @@ export class Operators {
       case 'changePeers': return this.#change(peer, operator.peers.map(asWished))
       case 'transferLeader':
         // Do not abort a transfer that is already in progress. PD will resend the operator.
-        if (operator.peer.peerId !== peer.peerId && peer.node.leadTransferee === 0) this.#tools.handOver.handOver(peer, operator.peer)
+        if (operator.peer.peerId === peer.peerId || peer.node.leadTransferee !== 0) return
+        if (operator.isForced !== true && this.#isPremature(operator.peer)) this.#shared.counters.transfersDeferred++
+        else this.#tools.handOver.handOver(peer, operator.peer)
         return
       case 'mergeRegion':
         return this.#tools.merges.begin(peer, operator.target, mistake => { if (mistake !== undefined) this.#refused(operator, mistake) })
       case 'splitRegion': return this.#tools.splits.splitSeen(peer, region, operator.keys, () => {})
     }
+  }
+
+  /** PD may have been cut off together with the target's zone, and so not know yet that it is unstable. */
+  #isPremature({ storeId }: PeerRef): boolean {
+    const { neighbours, deps, isStopping } = this.#shared
+    const isUrgent = isStopping || deps.topology?.isBarred(deps.storeId) === true
+    return !isUrgent && !neighbours.isStable(storeId) && neighbours.isInOtherZone(storeId)
   }
 
   #refused(operator: Operator, reason: string): void {
@@ -105,12 +114,15 @@ export class Operators {
 
   /**
    * Proposes a membership change. A leader that removes or demotes itself could be the only peer that knows of the commit, so
-   * it transfers leadership first, and PD resends the operator. If no current voter remains, the joint configuration must come
-   * first, and JointExit then transfers leadership.
+   * it transfers leadership first, and PD resends the operator. If no current voter remains, or the rules prefer an incoming one,
+   * the joint configuration must come first, and JointExit then transfers leadership.
    */
   #change(peer: Peer, changes: readonly MemberChange[]): void {
     const leaving = new Set(changes.filter(({ type }) => type !== 'addNode').map(one => one.peer.peerId))
-    const stays = peer.region!.peers.some(one => keepsVote(one) && !leaving.has(one.peerId))
+    const staying = peer.region!.peers.filter(one => keepsVote(one) && !leaving.has(one.peerId))
+    const coming = changes.filter(({ type }) => type === 'addNode').map(one => one.peer)
+    const byPlacement = this.#shared.leaderChoice.byPlacement(peer, [...staying, ...coming])
+    const stays = staying.some(one => coming.every(other => byPlacement(one, other) <= 0))
     const isGoing = leaving.has(peer.peerId)
     if (isGoing && (stays || changes.length === 1)) this.#tools.handOver.handOverToAny(peer, true, leaving)
     else if (peer.proposeMembers(changes)) this.#tools.turn.markDirty(peer)

@@ -26,7 +26,8 @@ export class Elections {
       this.#running.set(peer, tick)
       return true
     }
-    if (!this.#waiting.has(peer)) this.#waiting.set(peer, { rank: tick + (isFirstChoice(peer) ? 0 : 2 * rankTicks), isAskedFor: false })
+    if (this.#waiting.has(peer)) return false
+    this.#waiting.set(peer, { rank: tick + (isFirstChoice(peer) && !peer.yields() ? 0 : 2 * rankTicks), isAskedFor: false })
     return false
   }
 

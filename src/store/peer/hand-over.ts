@@ -5,6 +5,7 @@ import { keepsVote, peerOnStore } from '../../common/region.js'
 import type { PeerRef } from '../../common/region.js'
 import type { RequestContext } from '../../wire/messages.js'
 import { storeLimits } from '../config.js'
+import type { PeerOrder } from './leader-choice.js'
 import { LogWarming } from './log-warming.js'
 import { transferMistake } from '../heartbeat/operator-guard.js'
 import type { Peer } from './peer.js'
@@ -66,7 +67,9 @@ export class HandOver {
     if (peer.hasWork) this.#turn.markDirty(peer)
     const progress = peer.node.status().progress.get(to.peerId)
     const isBusy = !peer.isStuck && peer.node.pendingConfIndex > (peer.state?.visibleIndex ?? logIndex(0))
-    if (progress === undefined || isBusy || progress.match + storeLimits.transferLagEntriesMax < peer.node.lastIndex) return false
+    // A target that has not responded in this term may be the leader that was just lost.
+    if (progress === undefined || progress.match === 0 || isBusy) return false
+    if (progress.match + storeLimits.transferLagEntriesMax < peer.node.lastIndex) return false
     // Even a few entries can be many bytes, in which case flow control has kept them from being sent.
     if (progress.next + storeLimits.transferUnsentEntriesMax < peer.node.committed) return false
     if (peer.isPreparing) return true
@@ -87,7 +90,7 @@ export class HandOver {
   }
 
   /**
-   * Transfers to the best target: an active, undamaged voter with the least lag.
+   * Transfers to the best target: an active, undamaged voter, by the order of LeaderChoice and then by its lag.
    * @param orAny  fall back to voters with damaged rows
    * @returns the target, if a transfer started
    */
@@ -95,9 +98,16 @@ export class HandOver {
     const voters = (peer.region?.peers ?? []).filter(one => keepsVote(one) && one.peerId !== peer.peerId && !but.has(one.peerId))
     const { progress } = peer.node.status()
     const isDamaged = (one: PeerRef): number => peer.damaged.has(one.peerId) ? 1 : 0
-    const heirs = voters.filter(one => progress.get(one.peerId)?.recentActive === true && (orAny || isDamaged(one) === 0))
-      .sort((left, right) => isDamaged(left) - isDamaged(right)
-        || (progress.get(right.peerId)?.match ?? 0) - (progress.get(left.peerId)?.match ?? 0))
+    const order = this.#shared.leaderChoice.order(peer)
+    const compare: PeerOrder = (left, right) => isDamaged(left) - isDamaged(right) || order(left, right)
+    const able = voters.filter(one => orAny || isDamaged(one) === 0)
+    const heirs = able.filter(one => progress.get(one.peerId)?.recentActive === true).sort((left, right) =>
+      compare(left, right) || (progress.get(right.peerId)?.match ?? 0) - (progress.get(left.peerId)?.match ?? 0))
+    // Raft clears `recentActive` at each quorum check. The caller retries, so a better voter gets the time to respond again.
+    const { env, config: { electionTicksMin, tickMs } } = this.#shared
+    const isAwaited = (one: PeerRef): boolean =>
+      compare(one, heirs[0]!) < 0 && peer.answers(one.peerId, env.clock.monotonicMs(), electionTicksMin * tickMs) && !peer.isAsleep
+    if (heirs.length === 0 || able.some(isAwaited)) return undefined
     return heirs.find(heir => this.handOver(peer, heir, { isUrgent: true }))?.peerId
   }
 }

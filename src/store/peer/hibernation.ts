@@ -1,5 +1,6 @@
 import type { PeerId, StoreId } from '../../common/ids.js'
 import { isJoint } from '../../common/region.js'
+import { draft } from '../../raft/message.js'
 import { MessageType } from '../../raft/types.js'
 import type { Message } from '../../raft/types.js'
 import type { RaftEnvelope } from '../../wire/messages.js'
@@ -76,7 +77,16 @@ export class Hibernation {
   // --- messages -----------------------------------------------------------------------------------------------------
 
   /** Wakes the replica for any message but a hibernation heartbeat. Call it before the message is stepped. */
-  disturb(peer: Peer, message: Message): void { if (peer.isAsleep && !isLullaby(peer, message)) this.#wake(peer) }
+  disturb(peer: Peer, message: Message): void {
+    if (!peer.isAsleep || isLullaby(peer, message)) return
+    this.#wake(peer)
+    const { leaderRef: leader, isLeader, peerId, node } = peer
+    if (message.type !== MessageType.PreVote || isLeader || leader === undefined) return
+    // Perhaps only the candidate has lost the leader. Any message wakes the leader, whose heartbeats then keep this vote guarded.
+    const { links } = this.#shared.deps
+    links.send(leader.storeId, peer.envelope(draft(MessageType.HeartbeatResponse, peerId, leader.peerId, node.term), leader))
+    links.flush()
+  }
 
   /** Processes a hibernation request or confirmation. Call it after the message is stepped. */
   heard(peer: Peer, { from, message }: RaftEnvelope): void {

@@ -1,3 +1,4 @@
+import { compareDistances } from '../../common/distance.js'
 import type { StoreId } from '../../common/ids.js'
 import type { Region } from '../../common/region.js'
 import { MessageType } from '../../raft/types.js'
@@ -81,13 +82,14 @@ export class LazyFollowers {
     }
   }
 
-  /** Stores that were never overtaken come first, beginning with the next id after ours, so that each has an equal share. */
+  /** Stores that were never overtaken come first: the nearest, and among equals the next id after ours, so that each has a share. */
   #choose(peer: Peer, region: Region): FollowerChoice {
-    const { deps: { storeId: own }, counters } = this.#shared
+    const { deps: { storeId: own }, counters, neighbours } = this.#shared
     const demotion = (storeId: StoreId): number => this.#demoted.get(storeId) ?? 0
     const voters = region.peers.filter(one => one.role === 'voter' && one.peerId !== peer.peerId)
       .sort(({ storeId: left }, { storeId: right }) =>
-        demotion(left) - demotion(right) || Number(left < own) - Number(right < own) || left - right)
+        demotion(left) - demotion(right) || compareDistances(neighbours.rttMs(left), neighbours.rttMs(right))
+        || Number(left < own) - Number(right < own) || left - right)
       .map(one => one.peerId)
     const needed = (voters.length + 1) >> 1
     const [eager, lazy] = [voters.slice(0, needed), voters.slice(needed)]

@@ -46,6 +46,6 @@ export class LeaderPace {
     const { heartbeatTicks, leaseTicks, tickMs } = this.#config
     // The longer interval still keeps the voters from granting votes to others.
     node.setHeartbeatTicks(this.#isQuiet || isStreaming ? Math.max(heartbeatTicks, leaseTicks - 2) : heartbeatTicks)
-    if (isRead && driver.rounds.isEmpty && node.leadTransferee === 0 && !driver.hasLease(2 * tickMs)) driver.askQuorum()
+    if (isRead && node.leadTransferee === 0) driver.keepLease(tickMs)
   }
 }

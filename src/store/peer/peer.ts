@@ -8,6 +8,7 @@ import type { PeerRef, Region } from '../../common/region.js'
 import { err } from '../../common/result.js'
 import type { RaftLog } from '../../engine/api.js'
 import { Driver } from '../../raft/driver.js'
+import type { Whereabouts } from '../../raft/driver.js'
 import type { RawNode } from '../../raft/raw-node.js'
 import type { Ticks } from '../../raft/ticks.js'
 import { MessageType } from '../../raft/types.js'
@@ -22,6 +23,7 @@ import { endsEpoch } from '../apply/entry.js'
 import { confStateOf, membersEntry } from '../membership/members.js'
 import type { MemberChange } from '../membership/members.js'
 import type { FollowerChoice } from './follower-choice.js'
+import type { LeaderChoice } from './leader-choice.js'
 import { LeaderPace } from './leader-pace.js'
 import { PeerStorage } from './peer-storage.js'
 import { encodeData, PendingProposals, takeEntry } from './proposals.js'
@@ -52,13 +54,14 @@ export interface PeerContext {
   readonly ledger: WriteLedger
   readonly ticks: Ticks
   readonly ttlClock: TtlClock
+  readonly leaderChoice: LeaderChoice
   /** Called when enough was written to the region that its size should be checked. */
   readonly onGrown: (peer: Peer) => void
   readonly makeSnapshot: (peer: Peer, requestIndex: LogIndex, to: NodeId) => RaftSnapshot | 'temporarilyUnavailable'
 }
 
 /** One replica: its Raft node, and the requests that wait for it. It does no I/O; the store's Turn does that for it. */
-export class Peer {
+export class Peer implements Whereabouts {
   readonly regionId: RegionId
   readonly peerId: PeerId
   readonly driver: Driver
@@ -166,7 +169,7 @@ export class Peer {
       maxUncommittedEntriesSize: config.uncommittedBytesMax, maxInflightMessages: config.raftInflightMessagesMax,
       maxInflightBytes: Math.max(config.raftMessageBytesMax, storeLimits.inflightBytesMax),
       random: env.random, ticks: context.ticks, forwardProposals: false,
-      leaseTicks: config.leaseTicks, leaseMs: config.leaseMs, guardVotesAtStart: start.guardVotes,
+      leaseTicks: config.leaseTicks, leaseMs: config.leaseMs, guardVotesAtStart: start.guardVotes, whereabouts: this,
     })
     this.node = this.driver.node
     this.#pace = new LeaderPace(this.driver, config)
@@ -226,6 +229,9 @@ export class Peer {
   }
 
   // --- time ---------------------------------------------------------------------------------------------------------
+
+  roundTripTicks(): number { return this.#context.leaderChoice.roundTripTicks(this) }
+  yields(): boolean { return this.#context.leaderChoice.yields(this) }
 
   /** The next tick that this peer needs (timetable.ts): 0 if it needs every tick, Infinity if it needs none. */
   get dueTick(): number {

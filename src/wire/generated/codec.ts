@@ -1057,10 +1057,10 @@ export function writeStoreStats(w: FrameWriter, v: StoreStats): number {
   w.setU64(t + 28, v.usedBytes)
   w.setU64(t + 36, v.regionCount)
   w.setU64(t + 44, v.leaderCount)
-  w.setU8(t + 124, v.isBusy ? 1 : 0)
+  w.setU8(t + 128, v.isBusy ? 1 : 0)
   w.setU32(t + 100, v.snapshotsReceiving)
   w.setU32(t + 104, v.snapshotsSending)
-  w.setU8(t + 125, v.isDiskFull ? 1 : 0)
+  w.setU8(t + 129, v.isDiskFull ? 1 : 0)
   w.setU64(t + 52, v.reserveBytes)
   w.setF64(t + 60, v.wallMs)
   w.setU64(t + 68, v.regionHeartbeatMs)
@@ -1073,12 +1073,14 @@ export function writeStoreStats(w: FrameWriter, v: StoreStats): number {
   else w.link(t + 112, writeStoreLoad(w, v.load))
   if (v.traffic === undefined) w.absent(t, 40)
   else w.link(t + 116, writeTraffic(w, v.traffic))
-  w.setU8(t + 126, v.hasV1Transactions ? 1 : 0)
+  w.setU8(t + 130, v.hasV1Transactions ? 1 : 0)
   if (v.links === undefined) w.absent(t, 44)
   else {
     const list = w.offsetVector(t + 120, v.links.length)
     for (let i = 0; i < v.links.length; i++) w.link(list + i * 4, writePeerLink(w, v.links[i]!))
   }
+  if (v.unstableStoreIds === undefined) w.absent(t, 46)
+  else w.u64s(t + 124, v.unstableStoreIds)
   return t
 }
 
@@ -1106,6 +1108,7 @@ export function readStoreStats(r: BodyReader, t: number): StoreStats {
     traffic: r.tableOrNone(t, vt, 40, readTraffic),
     hasV1Transactions: r.fieldU8(t, vt, 42) !== 0,
     links: r.tables(t, vt, 44, readPeerLink),
+    unstableStoreIds: r.u64sOrNone(t, vt, 46) as never,
   }
 }
 
@@ -1211,13 +1214,15 @@ export function readOperator(r: BodyReader, t: number): ReceivedOperator {
 
 export function writeMember(w: FrameWriter, v: Member): number {
   const t = w.table(layouts.memberLayout)
-  w.string(t + 12, v.name)
+  w.string(t + 20, v.name)
   w.setU64(t + 4, v.memberId)
-  w.strings(t + 16, v.clientUrls)
-  w.strings(t + 20, v.peerUrls)
-  w.setU8(t + 28, v.isLeader ? 1 : 0)
+  w.strings(t + 24, v.clientUrls)
+  w.strings(t + 28, v.peerUrls)
+  w.setU8(t + 36, v.isLeader ? 1 : 0)
   if (v.role === undefined) w.absent(t, 14)
-  else w.string(t + 24, v.role)
+  else w.string(t + 32, v.role)
+  if (v.leaderPriority === undefined) w.absent(t, 16)
+  else w.setF64(t + 12, v.leaderPriority)
   return t
 }
 
@@ -1230,6 +1235,7 @@ export function readMember(r: BodyReader, t: number): Member {
     peerUrls: r.strings(t, vt, 10),
     isLeader: r.fieldU8(t, vt, 12) !== 0,
     role: r.stringOrNone(t, vt, 14),
+    leaderPriority: r.fieldF64(t, vt, 16),
   }
 }
 
@@ -1414,7 +1420,11 @@ export function writeStoreHeartbeatResponse(w: FrameWriter, v: Responses['StoreH
   w.setU32(t + 44, v.pollMs)
   if (v.position === undefined) w.absent(t, 20)
   else w.link(t + 48, writePdPosition(w, v.position))
-  w.setU8(t + 52, v.hasV1Transactions ? 1 : 0)
+  w.setU8(t + 60, v.hasV1Transactions ? 1 : 0)
+  if (v.placementDigest === undefined) w.absent(t, 24)
+  else w.setU32(t + 52, v.placementDigest)
+  if (v.barredStoreIds === undefined) w.absent(t, 26)
+  else w.u64s(t + 56, v.barredStoreIds)
   return t
 }
 
@@ -1430,6 +1440,8 @@ export function readStoreHeartbeatResponse(r: BodyReader, t: number): Responses[
     pollMs: r.fieldU32(t, vt, 18),
     position: r.tableOrNone(t, vt, 20, readPdPosition),
     hasV1Transactions: r.fieldU8(t, vt, 22) !== 0,
+    placementDigest: r.fieldU32OrNone(t, vt, 24),
+    barredStoreIds: r.u64sOrNone(t, vt, 26) as never,
   }
 }
 
@@ -2053,6 +2065,21 @@ export function readMemberRequest(r: BodyReader, t: number): Requests['RemoveMem
   }
 }
 
+export function writeSetLeaderPriorityRequest(w: FrameWriter, v: Requests['SetLeaderPriority']): number {
+  const t = w.table(layouts.setLeaderPriorityRequestLayout)
+  w.setU64(t + 4, v.memberId)
+  w.setF64(t + 12, v.priority)
+  return t
+}
+
+export function readSetLeaderPriorityRequest(r: BodyReader, t: number): Requests['SetLeaderPriority'] {
+  const vt = r.vtable(t)
+  return {
+    memberId: r.fieldU64(t, vt, 4) as never,
+    priority: r.fieldF64(t, vt, 6),
+  }
+}
+
 export function writeGreetMemberRequest(w: FrameWriter, v: Requests['GreetMember']): number {
   const t = w.table(layouts.greetMemberRequestLayout)
   w.strings(t + 4, v.peerUrls)
@@ -2073,10 +2100,14 @@ export function writeGreetMemberResponse(w: FrameWriter, v: Responses['GreetMemb
   w.absent(t, 4)
   w.setU64(t + 4, v.memberId)
   {
-    const list = w.offsetVector(t + 16, v.members.length)
+    const list = w.offsetVector(t + 24, v.members.length)
     for (let i = 0; i < v.members.length; i++) w.link(list + i * 4, writeMember(w, v.members[i]!))
   }
-  w.setU8(t + 20, v.isRemoved ? 1 : 0)
+  w.setU8(t + 28, v.isRemoved ? 1 : 0)
+  if (v.majorityRttMs === undefined) w.absent(t, 12)
+  else w.setF64(t + 12, v.majorityRttMs)
+  if (v.isUnfit === undefined) w.absent(t, 14)
+  else w.setU8(t + 29, v.isUnfit ? 1 : 0)
   return t
 }
 
@@ -2086,6 +2117,8 @@ export function readGreetMemberResponse(r: BodyReader, t: number): Responses['Gr
     memberId: r.fieldU64(t, vt, 6) as never,
     members: r.tables(t, vt, 8, readMember),
     isRemoved: r.fieldU8(t, vt, 10) !== 0,
+    majorityRttMs: r.fieldF64(t, vt, 12),
+    isUnfit: r.fieldU8(t, vt, 14) !== 0,
   }
 }
 
@@ -2773,6 +2806,8 @@ export function writeSnapshotBeginRequest(w: FrameWriter, v: Requests['SnapshotB
   raftBlock.writeEnvelope(w, t + 20, v.envelope)
   w.string(t + 24, v.snapshotId)
   w.setU64(t + 12, v.totalBytes)
+  if (v.isDelegated === undefined) w.absent(t, 12)
+  else w.setU8(t + 28, v.isDelegated ? 1 : 0)
   return t
 }
 
@@ -2783,6 +2818,7 @@ export function readSnapshotBeginRequest(r: BodyReader, t: number): Requests['Sn
     envelope: raftBlock.readEnvelope(r, r.target(t, vt, 6))!,
     snapshotId: r.string(t, vt, 8),
     totalBytes: r.fieldU64(t, vt, 10) as never,
+    isDelegated: r.fieldU8(t, vt, 12) !== 0,
   }
 }
 
@@ -2834,6 +2870,41 @@ export function readWarmLogRequest(r: BodyReader, t: number): Requests['WarmLog'
   return {
     regionId: r.fieldU64(t, vt, 4) as never,
     fromIndex: r.fieldU64(t, vt, 6) as never,
+  }
+}
+
+export function writeDelegateSnapshotRequest(w: FrameWriter, v: Requests['DelegateSnapshot']): number {
+  const t = w.table(layouts.delegateSnapshotRequestLayout)
+  raftBlock.writeEnvelope(w, t + 4, v.envelope)
+  w.string(t + 8, v.snapshotId)
+  w.setU8(t + 12, v.isFirst ? 1 : 0)
+  w.setU8(t + 13, v.hasLeisure ? 1 : 0)
+  return t
+}
+
+export function readDelegateSnapshotRequest(r: BodyReader, t: number): Requests['DelegateSnapshot'] {
+  const vt = r.vtable(t)
+  return {
+    envelope: raftBlock.readEnvelope(r, r.target(t, vt, 4))!,
+    snapshotId: r.string(t, vt, 6),
+    isFirst: r.fieldU8(t, vt, 8) !== 0,
+    hasLeisure: r.fieldU8(t, vt, 10) !== 0,
+  }
+}
+
+export function writeDelegateSnapshotResponse(w: FrameWriter, v: Responses['DelegateSnapshot']): number {
+  const t = w.table(layouts.delegateSnapshotResponseLayout)
+  w.absent(t, 4)
+  w.setU8(t + 16, v.isDone ? 1 : 0)
+  w.setU64(t + 4, v.sentBytes)
+  return t
+}
+
+export function readDelegateSnapshotResponse(r: BodyReader, t: number): Responses['DelegateSnapshot'] {
+  const vt = r.vtable(t)
+  return {
+    isDone: r.fieldU8(t, vt, 6) !== 0,
+    sentBytes: r.fieldU64(t, vt, 8) as never,
   }
 }
 
@@ -4631,6 +4702,12 @@ export const rpcCodecs: { readonly [N in RpcName]: RpcCodec<N> } = {
     writeRequest: writeRawExportRequest, readRequest: readRawExportRequest,
     writeResponse: writeRawExportResponse, readResponse: readRawExportResponse,
   },
+  DelegateSnapshot: {
+    name: 'DelegateSnapshot', kind: 47,
+    requestLayout: layouts.delegateSnapshotRequestLayout, responseLayout: layouts.delegateSnapshotResponseLayout,
+    writeRequest: writeDelegateSnapshotRequest, readRequest: readDelegateSnapshotRequest,
+    writeResponse: writeDelegateSnapshotResponse, readResponse: readDelegateSnapshotResponse,
+  },
   SurveyStore: {
     name: 'SurveyStore', kind: 48,
     requestLayout: layouts.surveyStoreRequestLayout, responseLayout: layouts.surveyStoreResponseLayout,
@@ -4900,6 +4977,12 @@ export const rpcCodecs: { readonly [N in RpcName]: RpcCodec<N> } = {
     requestLayout: layouts.forwardHttpRequestLayout, responseLayout: layouts.forwardHttpResponseLayout,
     writeRequest: writeForwardHttpRequest, readRequest: readForwardHttpRequest,
     writeResponse: writeForwardHttpResponse, readResponse: readForwardHttpResponse,
+  },
+  SetLeaderPriority: {
+    name: 'SetLeaderPriority', kind: 98,
+    requestLayout: layouts.setLeaderPriorityRequestLayout, responseLayout: layouts.emptyResponseLayout,
+    writeRequest: writeSetLeaderPriorityRequest, readRequest: readSetLeaderPriorityRequest,
+    writeResponse: writeEmptyResponse, readResponse: readEmptyResponse,
   },
   Configure: {
     name: 'Configure', kind: 99,

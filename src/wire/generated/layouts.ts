@@ -730,7 +730,7 @@ export const peerLinkLayout: Layout = {
 }
 
 export const storeStatsLayout: Layout = {
-  name: 'StoreStats', isResponse: false, tableBytes: 128, vtable: [46, 128, 4, 12, 20, 28, 36, 44, 124, 100, 104, 125, 52, 60, 68, 76, 108, 84, 92, 112, 116, 126, 120],
+  name: 'StoreStats', isResponse: false, tableBytes: 132, vtable: [48, 132, 4, 12, 20, 28, 36, 44, 128, 100, 104, 129, 52, 60, 68, 76, 108, 84, 92, 112, 116, 130, 120, 124],
   fields: [
     { path: 'storeId', slot: 4, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'capacityBytes', slot: 6, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
@@ -753,6 +753,7 @@ export const storeStatsLayout: Layout = {
     { path: 'traffic', slot: 40, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => trafficLayout },
     { path: 'hasV1Transactions', slot: 42, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'links', slot: 44, bytes: 4, kind: FieldKind.Tables, required: false, names: undefined, struct: undefined, table: () => peerLinkLayout },
+    { path: 'unstableStoreIds', slot: 46, bytes: 4, kind: FieldKind.U64s, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 
@@ -795,7 +796,7 @@ export const operatorLayout: Layout = {
 }
 
 export const memberLayout: Layout = {
-  name: 'Member', isResponse: false, tableBytes: 32, vtable: [16, 32, 12, 4, 16, 20, 28, 24],
+  name: 'Member', isResponse: false, tableBytes: 40, vtable: [18, 40, 20, 4, 24, 28, 36, 32, 12],
   fields: [
     { path: 'name', slot: 4, bytes: 4, kind: FieldKind.String, required: true, names: undefined, struct: undefined, table: undefined },
     { path: 'memberId', slot: 6, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
@@ -803,6 +804,7 @@ export const memberLayout: Layout = {
     { path: 'peerUrls', slot: 10, bytes: 4, kind: FieldKind.Strings, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'isLeader', slot: 12, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'role', slot: 14, bytes: 4, kind: FieldKind.String, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'leaderPriority', slot: 16, bytes: 8, kind: FieldKind.F64, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 
@@ -893,7 +895,7 @@ export const storesResponseLayout: Layout = {
 }
 
 export const storeHeartbeatResponseLayout: Layout = {
-  name: 'StoreHeartbeatResponse', isResponse: true, tableBytes: 56, vtable: [24, 56, 28, 32, 36, 40, 4, 12, 20, 44, 48, 52],
+  name: 'StoreHeartbeatResponse', isResponse: true, tableBytes: 64, vtable: [28, 64, 28, 32, 36, 40, 4, 12, 20, 44, 48, 60, 52, 56],
   fields: [
     { path: 'error', slot: 4, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => serverErrorLayout },
     { path: 'stores', slot: 6, bytes: 4, kind: FieldKind.Tables, required: false, names: undefined, struct: undefined, table: () => storeMetaLayout },
@@ -905,6 +907,8 @@ export const storeHeartbeatResponseLayout: Layout = {
     { path: 'pollMs', slot: 18, bytes: 4, kind: FieldKind.U32, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'position', slot: 20, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => pdPositionLayout },
     { path: 'hasV1Transactions', slot: 22, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'placementDigest', slot: 24, bytes: 4, kind: FieldKind.U32, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'barredStoreIds', slot: 26, bytes: 4, kind: FieldKind.U64s, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 
@@ -1223,6 +1227,14 @@ export const memberRequestLayout: Layout = {
   ],
 }
 
+export const setLeaderPriorityRequestLayout: Layout = {
+  name: 'SetLeaderPriorityRequest', isResponse: false, tableBytes: 20, vtable: [8, 20, 4, 12],
+  fields: [
+    { path: 'memberId', slot: 4, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'priority', slot: 6, bytes: 8, kind: FieldKind.F64, required: false, names: undefined, struct: undefined, table: undefined },
+  ],
+}
+
 export const greetMemberRequestLayout: Layout = {
   name: 'GreetMemberRequest', isResponse: false, tableBytes: 12, vtable: [8, 12, 4, 8],
   fields: [
@@ -1232,12 +1244,14 @@ export const greetMemberRequestLayout: Layout = {
 }
 
 export const greetMemberResponseLayout: Layout = {
-  name: 'GreetMemberResponse', isResponse: true, tableBytes: 24, vtable: [12, 24, 12, 4, 16, 20],
+  name: 'GreetMemberResponse', isResponse: true, tableBytes: 32, vtable: [16, 32, 20, 4, 24, 28, 12, 29],
   fields: [
     { path: 'error', slot: 4, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => serverErrorLayout },
     { path: 'memberId', slot: 6, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'members', slot: 8, bytes: 4, kind: FieldKind.Tables, required: false, names: undefined, struct: undefined, table: () => memberLayout },
     { path: 'isRemoved', slot: 10, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'majorityRttMs', slot: 12, bytes: 8, kind: FieldKind.F64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'isUnfit', slot: 14, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 
@@ -1571,12 +1585,13 @@ export const hotRegionsResponseLayout: Layout = {
 }
 
 export const snapshotBeginRequestLayout: Layout = {
-  name: 'SnapshotBeginRequest', isResponse: false, tableBytes: 28, vtable: [12, 28, 4, 20, 24, 12],
+  name: 'SnapshotBeginRequest', isResponse: false, tableBytes: 32, vtable: [14, 32, 4, 20, 24, 12, 28],
   fields: [
     { path: 'regionId', slot: 4, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'envelope', slot: 6, bytes: 4, kind: FieldKind.Bytes, required: true, names: undefined, struct: undefined, table: undefined },
     { path: 'snapshotId', slot: 8, bytes: 4, kind: FieldKind.String, required: true, names: undefined, struct: undefined, table: undefined },
     { path: 'totalBytes', slot: 10, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'isDelegated', slot: 12, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 
@@ -1604,6 +1619,25 @@ export const warmLogRequestLayout: Layout = {
   fields: [
     { path: 'regionId', slot: 4, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'fromIndex', slot: 6, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+  ],
+}
+
+export const delegateSnapshotRequestLayout: Layout = {
+  name: 'DelegateSnapshotRequest', isResponse: false, tableBytes: 16, vtable: [12, 16, 4, 8, 12, 13],
+  fields: [
+    { path: 'envelope', slot: 4, bytes: 4, kind: FieldKind.Bytes, required: true, names: undefined, struct: undefined, table: undefined },
+    { path: 'snapshotId', slot: 6, bytes: 4, kind: FieldKind.String, required: true, names: undefined, struct: undefined, table: undefined },
+    { path: 'isFirst', slot: 8, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'hasLeisure', slot: 10, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
+  ],
+}
+
+export const delegateSnapshotResponseLayout: Layout = {
+  name: 'DelegateSnapshotResponse', isResponse: true, tableBytes: 20, vtable: [10, 20, 12, 16, 4],
+  fields: [
+    { path: 'error', slot: 4, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => serverErrorLayout },
+    { path: 'isDone', slot: 6, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'sentBytes', slot: 8, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 

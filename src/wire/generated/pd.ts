@@ -868,8 +868,18 @@ linksLength():number {
   return offset ? this.bb!.__vector_len(this.bb_pos + offset) : 0;
 }
 
+unstableStoreIds(index: number):bigint|null {
+  const offset = this.bb!.__offset(this.bb_pos, 46);
+  return offset ? this.bb!.readUint64(this.bb!.__vector(this.bb_pos + offset) + index * 8) : BigInt(0);
+}
+
+unstableStoreIdsLength():number {
+  const offset = this.bb!.__offset(this.bb_pos, 46);
+  return offset ? this.bb!.__vector_len(this.bb_pos + offset) : 0;
+}
+
 static startStoreStats(builder:flatbuffers.Builder) {
-  builder.startObject(21);
+  builder.startObject(22);
 }
 
 static addStoreId(builder:flatbuffers.Builder, storeId:bigint) {
@@ -966,6 +976,22 @@ static createLinksVector(builder:flatbuffers.Builder, data:flatbuffers.Offset[])
 
 static startLinksVector(builder:flatbuffers.Builder, numElems:number) {
   builder.startVector(4, numElems, 4);
+}
+
+static addUnstableStoreIds(builder:flatbuffers.Builder, unstableStoreIdsOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(21, unstableStoreIdsOffset, 0);
+}
+
+static createUnstableStoreIdsVector(builder:flatbuffers.Builder, data:bigint[]):flatbuffers.Offset {
+  builder.startVector(8, data.length, 8);
+  for (let i = data.length - 1; i >= 0; i--) {
+    builder.addInt64(data[i]!);
+  }
+  return builder.endVector();
+}
+
+static startUnstableStoreIdsVector(builder:flatbuffers.Builder, numElems:number) {
+  builder.startVector(8, numElems, 8);
 }
 
 static endStoreStats(builder:flatbuffers.Builder):flatbuffers.Offset {
@@ -1423,8 +1449,13 @@ role(optionalEncoding?:any):string|Uint8Array|null {
   return offset ? this.bb!.__string(this.bb_pos + offset, optionalEncoding) : null;
 }
 
+leaderPriority():number|null {
+  const offset = this.bb!.__offset(this.bb_pos, 16);
+  return offset ? this.bb!.readFloat64(this.bb_pos + offset) : null;
+}
+
 static startMember(builder:flatbuffers.Builder) {
-  builder.startObject(6);
+  builder.startObject(7);
 }
 
 static addName(builder:flatbuffers.Builder, nameOffset:flatbuffers.Offset) {
@@ -1475,13 +1506,17 @@ static addRole(builder:flatbuffers.Builder, roleOffset:flatbuffers.Offset) {
   builder.addFieldOffset(5, roleOffset, 0);
 }
 
+static addLeaderPriority(builder:flatbuffers.Builder, leaderPriority:number) {
+  builder.addFieldFloat64(6, leaderPriority, 0);
+}
+
 static endMember(builder:flatbuffers.Builder):flatbuffers.Offset {
   const offset = builder.endObject();
   builder.requiredField(offset, 4) // name
   return offset;
 }
 
-static createMember(builder:flatbuffers.Builder, nameOffset:flatbuffers.Offset, memberId:bigint, clientUrlsOffset:flatbuffers.Offset, peerUrlsOffset:flatbuffers.Offset, isLeader:boolean, roleOffset:flatbuffers.Offset):flatbuffers.Offset {
+static createMember(builder:flatbuffers.Builder, nameOffset:flatbuffers.Offset, memberId:bigint, clientUrlsOffset:flatbuffers.Offset, peerUrlsOffset:flatbuffers.Offset, isLeader:boolean, roleOffset:flatbuffers.Offset, leaderPriority:number|null):flatbuffers.Offset {
   Member.startMember(builder);
   Member.addName(builder, nameOffset);
   Member.addMemberId(builder, memberId);
@@ -1489,6 +1524,8 @@ static createMember(builder:flatbuffers.Builder, nameOffset:flatbuffers.Offset, 
   Member.addPeerUrls(builder, peerUrlsOffset);
   Member.addIsLeader(builder, isLeader);
   Member.addRole(builder, roleOffset);
+  if (leaderPriority !== null)
+    Member.addLeaderPriority(builder, leaderPriority);
   return Member.endMember(builder);
 }
 
@@ -2338,8 +2375,23 @@ hasV1Transactions():boolean {
   return offset ? !!this.bb!.readInt8(this.bb_pos + offset) : false;
 }
 
+placementDigest():number|null {
+  const offset = this.bb!.__offset(this.bb_pos, 24);
+  return offset ? this.bb!.readUint32(this.bb_pos + offset) : null;
+}
+
+barredStoreIds(index: number):bigint|null {
+  const offset = this.bb!.__offset(this.bb_pos, 26);
+  return offset ? this.bb!.readUint64(this.bb!.__vector(this.bb_pos + offset) + index * 8) : BigInt(0);
+}
+
+barredStoreIdsLength():number {
+  const offset = this.bb!.__offset(this.bb_pos, 26);
+  return offset ? this.bb!.__vector_len(this.bb_pos + offset) : 0;
+}
+
 static startStoreHeartbeatResponse(builder:flatbuffers.Builder) {
-  builder.startObject(10);
+  builder.startObject(12);
 }
 
 static addError(builder:flatbuffers.Builder, errorOffset:flatbuffers.Offset) {
@@ -2416,6 +2468,26 @@ static addPosition(builder:flatbuffers.Builder, positionOffset:flatbuffers.Offse
 
 static addHasV1Transactions(builder:flatbuffers.Builder, hasV1Transactions:boolean) {
   builder.addFieldInt8(9, +hasV1Transactions, +false);
+}
+
+static addPlacementDigest(builder:flatbuffers.Builder, placementDigest:number) {
+  builder.addFieldInt32(10, placementDigest, 0);
+}
+
+static addBarredStoreIds(builder:flatbuffers.Builder, barredStoreIdsOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(11, barredStoreIdsOffset, 0);
+}
+
+static createBarredStoreIdsVector(builder:flatbuffers.Builder, data:bigint[]):flatbuffers.Offset {
+  builder.startVector(8, data.length, 8);
+  for (let i = data.length - 1; i >= 0; i--) {
+    builder.addInt64(data[i]!);
+  }
+  return builder.endVector();
+}
+
+static startBarredStoreIdsVector(builder:flatbuffers.Builder, numElems:number) {
+  builder.startVector(8, numElems, 8);
 }
 
 static endStoreHeartbeatResponse(builder:flatbuffers.Builder):flatbuffers.Offset {

@@ -110,6 +110,67 @@ static deserialize(buffer: Uint8Array):MemberRequest {
 }
 }
 
+export class SetLeaderPriorityRequest {
+  bb: flatbuffers.ByteBuffer|null = null;
+  bb_pos = 0;
+  __init(i:number, bb:flatbuffers.ByteBuffer):SetLeaderPriorityRequest {
+  this.bb_pos = i;
+  this.bb = bb;
+  return this;
+}
+
+static getRootAsSetLeaderPriorityRequest(bb:flatbuffers.ByteBuffer, obj?:SetLeaderPriorityRequest):SetLeaderPriorityRequest {
+  return (obj || new SetLeaderPriorityRequest()).__init(bb.readInt32(bb.position()) + bb.position(), bb);
+}
+
+static getSizePrefixedRootAsSetLeaderPriorityRequest(bb:flatbuffers.ByteBuffer, obj?:SetLeaderPriorityRequest):SetLeaderPriorityRequest {
+  bb.setPosition(bb.position() + flatbuffers.SIZE_PREFIX_LENGTH);
+  return (obj || new SetLeaderPriorityRequest()).__init(bb.readInt32(bb.position()) + bb.position(), bb);
+}
+
+memberId():bigint {
+  const offset = this.bb!.__offset(this.bb_pos, 4);
+  return offset ? this.bb!.readUint64(this.bb_pos + offset) : BigInt('0');
+}
+
+priority():number {
+  const offset = this.bb!.__offset(this.bb_pos, 6);
+  return offset ? this.bb!.readFloat64(this.bb_pos + offset) : 0.0;
+}
+
+static startSetLeaderPriorityRequest(builder:flatbuffers.Builder) {
+  builder.startObject(2);
+}
+
+static addMemberId(builder:flatbuffers.Builder, memberId:bigint) {
+  builder.addFieldInt64(0, memberId, BigInt('0'));
+}
+
+static addPriority(builder:flatbuffers.Builder, priority:number) {
+  builder.addFieldFloat64(1, priority, 0.0);
+}
+
+static endSetLeaderPriorityRequest(builder:flatbuffers.Builder):flatbuffers.Offset {
+  const offset = builder.endObject();
+  return offset;
+}
+
+static createSetLeaderPriorityRequest(builder:flatbuffers.Builder, memberId:bigint, priority:number):flatbuffers.Offset {
+  SetLeaderPriorityRequest.startSetLeaderPriorityRequest(builder);
+  SetLeaderPriorityRequest.addMemberId(builder, memberId);
+  SetLeaderPriorityRequest.addPriority(builder, priority);
+  return SetLeaderPriorityRequest.endSetLeaderPriorityRequest(builder);
+}
+
+serialize():Uint8Array {
+  return this.bb!.bytes();
+}
+
+static deserialize(buffer: Uint8Array):SetLeaderPriorityRequest {
+  return SetLeaderPriorityRequest.getRootAsSetLeaderPriorityRequest(new flatbuffers.ByteBuffer(buffer))
+}
+}
+
 export class GreetMemberRequest {
   bb: flatbuffers.ByteBuffer|null = null;
   bb_pos = 0;
@@ -250,8 +311,18 @@ isRemoved():boolean {
   return offset ? !!this.bb!.readInt8(this.bb_pos + offset) : false;
 }
 
+majorityRttMs():number|null {
+  const offset = this.bb!.__offset(this.bb_pos, 12);
+  return offset ? this.bb!.readFloat64(this.bb_pos + offset) : null;
+}
+
+isUnfit():boolean|null {
+  const offset = this.bb!.__offset(this.bb_pos, 14);
+  return offset ? !!this.bb!.readInt8(this.bb_pos + offset) : null;
+}
+
 static startGreetMemberResponse(builder:flatbuffers.Builder) {
-  builder.startObject(4);
+  builder.startObject(6);
 }
 
 static addError(builder:flatbuffers.Builder, errorOffset:flatbuffers.Offset) {
@@ -282,17 +353,29 @@ static addIsRemoved(builder:flatbuffers.Builder, isRemoved:boolean) {
   builder.addFieldInt8(3, +isRemoved, +false);
 }
 
+static addMajorityRttMs(builder:flatbuffers.Builder, majorityRttMs:number) {
+  builder.addFieldFloat64(4, majorityRttMs, 0);
+}
+
+static addIsUnfit(builder:flatbuffers.Builder, isUnfit:boolean) {
+  builder.addFieldInt8(5, +isUnfit, 0);
+}
+
 static endGreetMemberResponse(builder:flatbuffers.Builder):flatbuffers.Offset {
   const offset = builder.endObject();
   return offset;
 }
 
-static createGreetMemberResponse(builder:flatbuffers.Builder, errorOffset:flatbuffers.Offset, memberId:bigint, membersOffset:flatbuffers.Offset, isRemoved:boolean):flatbuffers.Offset {
+static createGreetMemberResponse(builder:flatbuffers.Builder, errorOffset:flatbuffers.Offset, memberId:bigint, membersOffset:flatbuffers.Offset, isRemoved:boolean, majorityRttMs:number|null, isUnfit:boolean|null):flatbuffers.Offset {
   GreetMemberResponse.startGreetMemberResponse(builder);
   GreetMemberResponse.addError(builder, errorOffset);
   GreetMemberResponse.addMemberId(builder, memberId);
   GreetMemberResponse.addMembers(builder, membersOffset);
   GreetMemberResponse.addIsRemoved(builder, isRemoved);
+  if (majorityRttMs !== null)
+    GreetMemberResponse.addMajorityRttMs(builder, majorityRttMs);
+  if (isUnfit !== null)
+    GreetMemberResponse.addIsUnfit(builder, isUnfit);
   return GreetMemberResponse.endGreetMemberResponse(builder);
 }
 

@@ -2,6 +2,8 @@
 
 import * as flatbuffers from 'flatbuffers';
 
+import { ServerError } from './common.js';
+
 export class SnapshotBeginRequest {
   bb: flatbuffers.ByteBuffer|null = null;
   bb_pos = 0;
@@ -52,8 +54,13 @@ totalBytes():bigint {
   return offset ? this.bb!.readUint64(this.bb_pos + offset) : BigInt('0');
 }
 
+isDelegated():boolean|null {
+  const offset = this.bb!.__offset(this.bb_pos, 12);
+  return offset ? !!this.bb!.readInt8(this.bb_pos + offset) : null;
+}
+
 static startSnapshotBeginRequest(builder:flatbuffers.Builder) {
-  builder.startObject(4);
+  builder.startObject(5);
 }
 
 static addRegionId(builder:flatbuffers.Builder, regionId:bigint) {
@@ -84,6 +91,10 @@ static addTotalBytes(builder:flatbuffers.Builder, totalBytes:bigint) {
   builder.addFieldInt64(3, totalBytes, BigInt('0'));
 }
 
+static addIsDelegated(builder:flatbuffers.Builder, isDelegated:boolean) {
+  builder.addFieldInt8(4, +isDelegated, 0);
+}
+
 static endSnapshotBeginRequest(builder:flatbuffers.Builder):flatbuffers.Offset {
   const offset = builder.endObject();
   builder.requiredField(offset, 6) // envelope
@@ -91,12 +102,14 @@ static endSnapshotBeginRequest(builder:flatbuffers.Builder):flatbuffers.Offset {
   return offset;
 }
 
-static createSnapshotBeginRequest(builder:flatbuffers.Builder, regionId:bigint, envelopeOffset:flatbuffers.Offset, snapshotIdOffset:flatbuffers.Offset, totalBytes:bigint):flatbuffers.Offset {
+static createSnapshotBeginRequest(builder:flatbuffers.Builder, regionId:bigint, envelopeOffset:flatbuffers.Offset, snapshotIdOffset:flatbuffers.Offset, totalBytes:bigint, isDelegated:boolean|null):flatbuffers.Offset {
   SnapshotBeginRequest.startSnapshotBeginRequest(builder);
   SnapshotBeginRequest.addRegionId(builder, regionId);
   SnapshotBeginRequest.addEnvelope(builder, envelopeOffset);
   SnapshotBeginRequest.addSnapshotId(builder, snapshotIdOffset);
   SnapshotBeginRequest.addTotalBytes(builder, totalBytes);
+  if (isDelegated !== null)
+    SnapshotBeginRequest.addIsDelegated(builder, isDelegated);
   return SnapshotBeginRequest.endSnapshotBeginRequest(builder);
 }
 
@@ -347,5 +360,183 @@ serialize():Uint8Array {
 
 static deserialize(buffer: Uint8Array):WarmLogRequest {
   return WarmLogRequest.getRootAsWarmLogRequest(new flatbuffers.ByteBuffer(buffer))
+}
+}
+
+export class DelegateSnapshotRequest {
+  bb: flatbuffers.ByteBuffer|null = null;
+  bb_pos = 0;
+  __init(i:number, bb:flatbuffers.ByteBuffer):DelegateSnapshotRequest {
+  this.bb_pos = i;
+  this.bb = bb;
+  return this;
+}
+
+static getRootAsDelegateSnapshotRequest(bb:flatbuffers.ByteBuffer, obj?:DelegateSnapshotRequest):DelegateSnapshotRequest {
+  return (obj || new DelegateSnapshotRequest()).__init(bb.readInt32(bb.position()) + bb.position(), bb);
+}
+
+static getSizePrefixedRootAsDelegateSnapshotRequest(bb:flatbuffers.ByteBuffer, obj?:DelegateSnapshotRequest):DelegateSnapshotRequest {
+  bb.setPosition(bb.position() + flatbuffers.SIZE_PREFIX_LENGTH);
+  return (obj || new DelegateSnapshotRequest()).__init(bb.readInt32(bb.position()) + bb.position(), bb);
+}
+
+envelope(index: number):number|null {
+  const offset = this.bb!.__offset(this.bb_pos, 4);
+  return offset ? this.bb!.readUint8(this.bb!.__vector(this.bb_pos + offset) + index) : 0;
+}
+
+envelopeLength():number {
+  const offset = this.bb!.__offset(this.bb_pos, 4);
+  return offset ? this.bb!.__vector_len(this.bb_pos + offset) : 0;
+}
+
+envelopeArray():Uint8Array|null {
+  const offset = this.bb!.__offset(this.bb_pos, 4);
+  return offset ? new Uint8Array(this.bb!.bytes().buffer, this.bb!.bytes().byteOffset + this.bb!.__vector(this.bb_pos + offset), this.bb!.__vector_len(this.bb_pos + offset)) : null;
+}
+
+snapshotId():string|null
+snapshotId(optionalEncoding:flatbuffers.Encoding):string|Uint8Array|null
+snapshotId(optionalEncoding?:any):string|Uint8Array|null {
+  const offset = this.bb!.__offset(this.bb_pos, 6);
+  return offset ? this.bb!.__string(this.bb_pos + offset, optionalEncoding) : null;
+}
+
+isFirst():boolean {
+  const offset = this.bb!.__offset(this.bb_pos, 8);
+  return offset ? !!this.bb!.readInt8(this.bb_pos + offset) : false;
+}
+
+hasLeisure():boolean {
+  const offset = this.bb!.__offset(this.bb_pos, 10);
+  return offset ? !!this.bb!.readInt8(this.bb_pos + offset) : false;
+}
+
+static startDelegateSnapshotRequest(builder:flatbuffers.Builder) {
+  builder.startObject(4);
+}
+
+static addEnvelope(builder:flatbuffers.Builder, envelopeOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(0, envelopeOffset, 0);
+}
+
+static createEnvelopeVector(builder:flatbuffers.Builder, data:number[]|Uint8Array):flatbuffers.Offset {
+  builder.startVector(1, data.length, 1);
+  for (let i = data.length - 1; i >= 0; i--) {
+    builder.addInt8(data[i]!);
+  }
+  return builder.endVector();
+}
+
+static startEnvelopeVector(builder:flatbuffers.Builder, numElems:number) {
+  builder.startVector(1, numElems, 1);
+}
+
+static addSnapshotId(builder:flatbuffers.Builder, snapshotIdOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(1, snapshotIdOffset, 0);
+}
+
+static addIsFirst(builder:flatbuffers.Builder, isFirst:boolean) {
+  builder.addFieldInt8(2, +isFirst, +false);
+}
+
+static addHasLeisure(builder:flatbuffers.Builder, hasLeisure:boolean) {
+  builder.addFieldInt8(3, +hasLeisure, +false);
+}
+
+static endDelegateSnapshotRequest(builder:flatbuffers.Builder):flatbuffers.Offset {
+  const offset = builder.endObject();
+  builder.requiredField(offset, 4) // envelope
+  builder.requiredField(offset, 6) // snapshot_id
+  return offset;
+}
+
+static createDelegateSnapshotRequest(builder:flatbuffers.Builder, envelopeOffset:flatbuffers.Offset, snapshotIdOffset:flatbuffers.Offset, isFirst:boolean, hasLeisure:boolean):flatbuffers.Offset {
+  DelegateSnapshotRequest.startDelegateSnapshotRequest(builder);
+  DelegateSnapshotRequest.addEnvelope(builder, envelopeOffset);
+  DelegateSnapshotRequest.addSnapshotId(builder, snapshotIdOffset);
+  DelegateSnapshotRequest.addIsFirst(builder, isFirst);
+  DelegateSnapshotRequest.addHasLeisure(builder, hasLeisure);
+  return DelegateSnapshotRequest.endDelegateSnapshotRequest(builder);
+}
+
+serialize():Uint8Array {
+  return this.bb!.bytes();
+}
+
+static deserialize(buffer: Uint8Array):DelegateSnapshotRequest {
+  return DelegateSnapshotRequest.getRootAsDelegateSnapshotRequest(new flatbuffers.ByteBuffer(buffer))
+}
+}
+
+export class DelegateSnapshotResponse {
+  bb: flatbuffers.ByteBuffer|null = null;
+  bb_pos = 0;
+  __init(i:number, bb:flatbuffers.ByteBuffer):DelegateSnapshotResponse {
+  this.bb_pos = i;
+  this.bb = bb;
+  return this;
+}
+
+static getRootAsDelegateSnapshotResponse(bb:flatbuffers.ByteBuffer, obj?:DelegateSnapshotResponse):DelegateSnapshotResponse {
+  return (obj || new DelegateSnapshotResponse()).__init(bb.readInt32(bb.position()) + bb.position(), bb);
+}
+
+static getSizePrefixedRootAsDelegateSnapshotResponse(bb:flatbuffers.ByteBuffer, obj?:DelegateSnapshotResponse):DelegateSnapshotResponse {
+  bb.setPosition(bb.position() + flatbuffers.SIZE_PREFIX_LENGTH);
+  return (obj || new DelegateSnapshotResponse()).__init(bb.readInt32(bb.position()) + bb.position(), bb);
+}
+
+error(obj?:ServerError):ServerError|null {
+  const offset = this.bb!.__offset(this.bb_pos, 4);
+  return offset ? (obj || new ServerError()).__init(this.bb!.__indirect(this.bb_pos + offset), this.bb!) : null;
+}
+
+isDone():boolean {
+  const offset = this.bb!.__offset(this.bb_pos, 6);
+  return offset ? !!this.bb!.readInt8(this.bb_pos + offset) : false;
+}
+
+sentBytes():bigint {
+  const offset = this.bb!.__offset(this.bb_pos, 8);
+  return offset ? this.bb!.readUint64(this.bb_pos + offset) : BigInt('0');
+}
+
+static startDelegateSnapshotResponse(builder:flatbuffers.Builder) {
+  builder.startObject(3);
+}
+
+static addError(builder:flatbuffers.Builder, errorOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(0, errorOffset, 0);
+}
+
+static addIsDone(builder:flatbuffers.Builder, isDone:boolean) {
+  builder.addFieldInt8(1, +isDone, +false);
+}
+
+static addSentBytes(builder:flatbuffers.Builder, sentBytes:bigint) {
+  builder.addFieldInt64(2, sentBytes, BigInt('0'));
+}
+
+static endDelegateSnapshotResponse(builder:flatbuffers.Builder):flatbuffers.Offset {
+  const offset = builder.endObject();
+  return offset;
+}
+
+static createDelegateSnapshotResponse(builder:flatbuffers.Builder, errorOffset:flatbuffers.Offset, isDone:boolean, sentBytes:bigint):flatbuffers.Offset {
+  DelegateSnapshotResponse.startDelegateSnapshotResponse(builder);
+  DelegateSnapshotResponse.addError(builder, errorOffset);
+  DelegateSnapshotResponse.addIsDone(builder, isDone);
+  DelegateSnapshotResponse.addSentBytes(builder, sentBytes);
+  return DelegateSnapshotResponse.endDelegateSnapshotResponse(builder);
+}
+
+serialize():Uint8Array {
+  return this.bb!.bytes();
+}
+
+static deserialize(buffer: Uint8Array):DelegateSnapshotResponse {
+  return DelegateSnapshotResponse.getRootAsDelegateSnapshotResponse(new flatbuffers.ByteBuffer(buffer))
 }
 }

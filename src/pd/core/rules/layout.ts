@@ -78,6 +78,8 @@ export class Layout {
     return undefined
   }
 
+  get caresWhoLeads(): boolean { return this.#ranges.some(range => range.caresWhoLeads) }
+
   at(key: string): KeyRules { return this.#ranges[this.#indexOf(key)]! }
 
   /** The first `max` keys at which a region must be split, so that one set of rules applies to each part. */

@@ -1,8 +1,9 @@
 import { boundaryMistake } from '../../../common/boundary.js'
-import { fromHex, toHex } from '../../../common/bytes.js'
+import { fromHex, toHex, utf8 } from '../../../common/bytes.js'
 import { isObject, parseJson } from '../../../common/json.js'
 import { err, ok } from '../../../common/result.js'
 import type { Result } from '../../../common/result.js'
+import { crc32c } from '../../../wire/crc32c.js'
 import { keyBytes, keyText } from '../key-text.js'
 import type { PlacementChange } from './placement-state.js'
 import { compareRules, constraintOps, ruleLimits, ruleName, ruleRoles } from './rule.js'
@@ -239,3 +240,6 @@ export function parsePlacement(text: string): Result<readonly PlacementChange[],
   const more = mistakes.length > mistakesTold ? `; and ${mistakes.length - mistakesTold} more` : ''
   return err(`${mistakes.slice(0, mistakesTold).join('; ')}${more}`)
 }
+
+/** Identifies the JSON of all rules. It is never 0. */
+export const placementDigest = (text: string): number => crc32c(utf8(text)) || 1

@@ -1,6 +1,7 @@
 /** evict-leader, evict-slow-store and evict-stopping-store; and their opposite, grant-leader. None of them waits for a cooldown. */
 import type { StoreId } from '../../../common/ids.js'
 import { planOf } from '../operator-steps.js'
+import { leaderMisfits, rulesOf } from '../placement.js'
 import type { RegionRecord } from '../region-record.js'
 import type { Decisions } from './decisions.js'
 import { busyRefusal, heirRefusal, leaderTargetRefusal, transferRefusal } from './filters.js'
@@ -27,8 +28,11 @@ function evict(round: Round, decisions: Decisions, region: RegionRecord, reason:
   const givesWay = pending?.source === 'scheduler' && pending.operator.kind === 'addLearner'
   if (!givesWay && !decisions.accepts(regionId, 0, busyRefusal(round, region))) return
   const able = round.followersOf(region).filter(to => decisions.accepts(regionId, to.storeId, heirRefusal(round, region, to)))
-  // An eviction takes precedence over the placement rules' preference for the leader.
-  const heir = able.find(to => transferRefusal(round, region, to) === undefined) ?? able[0]
+  // An eviction does not wait for a voter that the placement rules want as the leader, but takes the one that they object to least.
+  const { config, liveness } = round.cluster
+  const misfits = leaderMisfits(region.peers(), rulesOf(config, region.peerCount).at(region.start), round.views)
+  const [heir] = able.sort(({ storeId: left }, { storeId: right }) =>
+    misfits.get(left)! - misfits.get(right)! || liveness.compareTargets(region.leaderStore, left, right))
   if (heir === undefined) decisions.accepts(regionId, 0, 'no other replica can lead it')
   else round.start(decisions, region, planOf(transferStep(region, heir)), reason)
 }

@@ -2,6 +2,7 @@
  * The schedulers' filters. Each returns why a region or store is not a candidate, or undefined if it is. A *refusal* is
  * lasting, and a *delay* ends when other moves finish.
  */
+import type { StoreId } from '../../../common/ids.js'
 import { peerViewOf } from '../peer-view.js'
 import { leaderRefusal, regionViolations, rulesOf } from '../placement.js'
 import type { RegionRecord } from '../region-record.js'
@@ -64,8 +65,11 @@ export function grantRefusal({ cluster }: Round, { leaderStore: store }: RegionR
   return store !== undefined && cluster.conditions.isGranted(store) ? `leaders are granted to store ${store}` : undefined
 }
 
+export const unstableRefusal = ({ cluster }: Round, region: RegionRecord, to: StoreId): string | undefined =>
+  cluster.liveness.instability(region.leaderStore, to)
+
 export function transferRefusal(round: Round, region: RegionRecord, to: StoreSums): string | undefined {
-  return heirRefusal(round, region, to) ?? grantRefusal(round, region)
+  return heirRefusal(round, region, to) ?? grantRefusal(round, region) ?? unstableRefusal(round, region, to.storeId)
     ?? leaderRefusal(region, region.peerOn(to.storeId)!, round.views, round.cluster.config)
 }
 

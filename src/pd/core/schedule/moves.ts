@@ -7,6 +7,7 @@ import { moveRefusal } from '../placement.js'
 import type { RegionRecord } from '../region-record.js'
 import {
   busyRefusal, grantRefusal, illRefusal, leaderTargetRefusal, moveDelay, replicaTargetRefusal, transferDelay, transferRefusal,
+  unstableRefusal,
 } from './filters.js'
 import type { Round } from './round.js'
 import type { StoreSums } from './store-sums.js'
@@ -54,8 +55,8 @@ export const moveLeader: Move = {
   targetRefusal: (round, to) => replicaTargetRefusal(round, to) ?? leaderTargetRefusal(round, to),
   delay: moveDelay,
   regionRefusal: (round, region) => busyRefusal(round, region) ?? illRefusal(round, region),
-  refusal: (round, region, from, to) =>
-    grantRefusal(round, region) ?? leaderTargetRefusal(round, to) ?? placeRefusal(round, region, from, to),
+  refusal: (round, region, from, to) => grantRefusal(round, region) ?? leaderTargetRefusal(round, to)
+    ?? unstableRefusal(round, region, to.storeId) ?? placeRefusal(round, region, from, to),
   plan(round, region, from, to) {
     const [place, peer] = [placeOf(region), newPeer(round, to)]
     return peer && {

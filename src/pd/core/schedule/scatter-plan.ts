@@ -5,7 +5,7 @@ import type { Operator } from '../../../wire/messages.js'
 import { replacePlan } from '../operator-steps.js'
 import { leaderRefusal, moveRefusal } from '../placement.js'
 import type { RegionRecord } from '../region-record.js'
-import { grantRefusal, leaderTargetRefusal, replicaTargetRefusal } from './filters.js'
+import { grantRefusal, leaderTargetRefusal, replicaTargetRefusal, unstableRefusal } from './filters.js'
 import { placeOf } from './moves.js'
 import type { Round } from './round.js'
 import type { StoreSums } from './store-sums.js'
@@ -37,8 +37,8 @@ export function scatterLayout(round: Round, region: RegionRecord, tally: Tally):
     if (to === undefined) continue
     moved = moved.withPeers(moved.peers().map(one => one.peerId === peer.peerId ? { ...one, storeId: to.storeId } : one))
   }
-  const mayLead = (peer: PeerRef): boolean =>
-    !isGranted && (leaderRefusal(moved, peer, views, config) ?? leaderTargetRefusal(round, round.stores.get(peer.storeId)!)) === undefined
+  const mayLead = (peer: PeerRef): boolean => !isGranted && (leaderRefusal(moved, peer, views, config)
+    ?? leaderTargetRefusal(round, round.stores.get(peer.storeId)!) ?? unstableRefusal(round, region, peer.storeId)) === undefined
   const [leader = moved.leader!] = votersOf(moved).filter(mayLead).sort((left, right) => leadersOn(left) - leadersOn(right))
   return { voters: votersOf(moved).map(peer => peer.storeId), leader: leader.storeId }
 }

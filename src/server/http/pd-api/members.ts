@@ -1,4 +1,5 @@
 import { listText } from '../../../common/error-text.js'
+import { priorityMax, priorityMin } from '../../../pd/core/records.js'
 import { quoted } from '../../../pd/core/schedule/scheduler-requests.js'
 import type { Member } from '../../../wire/messages.js'
 import type { Call, Handler } from './call.js'
@@ -13,8 +14,8 @@ async function membersOf({ host, node, port }: Call): Promise<readonly Member[]>
   })
 }
 
-const memberJson = ({ name, memberId, peerUrls, clientUrls }: Member): object =>
-  ({ name, member_id: memberId, peer_urls: peerUrls, client_urls: clientUrls })
+const memberJson = ({ name, memberId, peerUrls, clientUrls, leaderPriority }: Member): object =>
+  ({ name, member_id: memberId, peer_urls: peerUrls, client_urls: clientUrls, leader_priority: leaderPriority })
 
 export const list: Handler = async call => {
   const members = await membersOf(call)
@@ -40,6 +41,13 @@ export const remove: Handler = async call => {
   return 'The member is removed.'
 }
 
+export const setProperties: Handler = async call => {
+  const [memberId, priority] = [idOf(call), call.body.field('leader-priority')]
+  if (!priority.isGiven) throw invalid('the body must have a leader-priority, such as {"leader-priority": 5}')
+  await call.ask('SetLeaderPriority', { memberId, priority: priority.integer(priorityMin, priorityMax) })
+  return 'success'
+}
+
 export const transfer: Handler = async call => {
   await call.ask('TransferPdLeader', { memberId: idOf(call) })
   return 'The member is now the leader.'
@@ -47,7 +55,8 @@ export const transfer: Handler = async call => {
 
 export const resign: Handler = async call => {
   const { node } = call
-  const heir = node.members().find(({ isLeader, role, memberId }) => !isLeader && role === 'voter' && node.group.answers(memberId))
+  const [heir] = node.members().filter(({ isLeader, role, memberId }) => !isLeader && role === 'voter' && node.group.answers(memberId))
+    .sort((left, right) => node.preference.compare(left.memberId, right.memberId))
   if (heir === undefined) throw invalid('no other voter of PD is responding: start or add one first')
   const result = await call.attempt('TransferPdLeader', { memberId: heir.memberId })
   // NotLeader means success here. Forwarding the request would make the next leader resign too.

@@ -1,0 +1,8 @@
+/** A difference below this, plus half of the shorter time, is noise from busy machines and not distance. */
+const noiseMs = 15
+
+/** Orders two round-trip times, shortest first. Similar times are equal, and so is 0, which stands for an unmeasured one. */
+export function compareDistances(leftMs: number, rightMs: number): number {
+  const [shorter, longer] = [Math.min(leftMs, rightMs), Math.max(leftMs, rightMs)]
+  return shorter > 0 && longer > 1.5 * shorter + noiseMs ? Math.sign(leftMs - rightMs) : 0
+}

@@ -1,0 +1,26 @@
+/** A failure this soon after a recovery is a relapse, which doubles the next wait up to `waitsMax` times the usual one. */
+const relapseWaits = 6
+const waitsMax = 8
+
+/** Decides when a node that failed may get leaders back: after it has responded without a gap for a while. Times are monotonic ms. */
+export class Stability {
+  /** Infinity while the node is failing. */
+  #stableAtMs = -Infinity
+  #waitMs = 0
+
+  constructor(readonly stableMs: number) {}
+
+  get isFailing(): boolean { return this.#stableAtMs === Infinity }
+  isStable(nowMs: number): boolean { return nowMs >= this.#stableAtMs }
+
+  /** @param firstWaitMs  the wait after a failure that is no relapse */
+  failed(nowMs: number, firstWaitMs = this.stableMs): void {
+    if (this.isStable(nowMs)) {
+      const isRelapse = nowMs - this.#stableAtMs < relapseWaits * this.stableMs
+      this.#waitMs = isRelapse ? Math.min(waitsMax * this.stableMs, Math.max(this.stableMs, 2 * this.#waitMs)) : firstWaitMs
+    }
+    this.#stableAtMs = Infinity
+  }
+
+  responded(nowMs: number): void { if (this.isFailing) this.#stableAtMs = nowMs + this.#waitMs }
+}

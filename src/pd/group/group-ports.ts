@@ -1,0 +1,46 @@
+import type { Env } from '../../common/env.js'
+import type { LogIndex, PeerId, Term } from '../../common/ids.js'
+import type { RaftLog } from '../../engine/api.js'
+import type { Whereabouts } from '../../raft/driver.js'
+import type { Role } from '../../raft/types.js'
+import type { RaftLinks } from '../../transport/api.js'
+import type { PdConfig } from '../config.js'
+
+/** The replicated state machine. It is called only from within the group's turn. */
+export interface Machine {
+  apply(data: Uint8Array, term: Term): void
+  encode(): Uint8Array
+  restore(data: Uint8Array): void
+}
+
+export interface RaftGroupDependencies {
+  readonly env: Env
+  readonly memberId: number
+  /** The founding members. Later members are recorded in the log. */
+  readonly founderIds: readonly number[]
+  readonly raftLog: RaftLog
+  readonly links: RaftLinks
+  readonly config: PdConfig
+  readonly machine: Machine
+  readonly whereabouts: Whereabouts
+  /** Orders members by how suitable they are as the leader, best first. */
+  readonly compare: (left: number, right: number) => number
+  /** The leader, the term or the leader's readiness has changed. The state machine has applied everything up to that point. */
+  readonly onChange: () => void
+  readonly onTick: () => void
+  /** The lease was confirmed, so waiting requests can be retried. */
+  readonly onLease: () => void
+  readonly onFatal: (error: Error) => void
+}
+
+export interface RaftGroupStatus {
+  readonly role: Role
+  readonly term: Term
+  readonly leader: PeerId
+  readonly committed: LogIndex
+  readonly applied: LogIndex
+  readonly first: LogIndex
+  readonly last: LogIndex
+  readonly voters: readonly number[]
+  readonly isJoint: boolean
+}

@@ -1,0 +1,72 @@
+import { ignore } from '../../common/assert.js'
+import type { StoreId } from '../../common/ids.js'
+import { labelOf } from '../../common/labels.js'
+import type { PeerRef } from '../../common/region.js'
+import type { PdClient } from '../../pd/api.js'
+import { keyText } from '../../pd/core/key-text.js'
+import { leaderMisfits } from '../../pd/core/placement.js'
+import { Layout } from '../../pd/core/rules/layout.js'
+import { parsePlacement, placementDigest } from '../../pd/core/rules/placement-json.js'
+import { noSpaceKnown } from '../../pd/core/store-space.js'
+import type { StoreView } from '../../pd/core/store-view.js'
+import type { Topology } from '../../store/api.js'
+import type { PeerPaths } from '../../transport/peers/peer-paths.js'
+import type { Responses } from '../../wire/messages.js'
+
+/**
+ * A store's copy of what decides where leaders belong: the stores' labels and the placement rules. A store that shuts down or loses
+ * its leader cannot wait for PD. Heartbeat responses carry a digest of the rules, which are fetched only when it changes.
+ */
+export class StoreTopology implements Topology {
+  readonly #pd: Pick<PdClient, 'getPlacement'>
+  readonly #paths: PeerPaths
+  #stores: ReadonlyMap<StoreId, StoreView> = new Map()
+  #barred: readonly StoreId[] = []
+  #rules: { readonly digest: number; readonly layout: Layout | undefined } | undefined
+  #isFetching = false
+  /** Most regions share their rules and stores, and a lost connection looks at all of them. Each heartbeat clears it. */
+  readonly #misfits = new Map<string, ReadonlyMap<StoreId, number>>()
+
+  constructor(pd: Pick<PdClient, 'getPlacement'>, paths: PeerPaths) {
+    this.#pd = pd
+    this.#paths = paths
+  }
+
+  learn({ stores, barredStoreIds = [], placementDigest: digest = 0 }: Responses['StoreHeartbeat']): void {
+    this.#stores = new Map(stores.map(meta => [meta.storeId, { meta, liveness: 'up', isBusy: false, regions: 0, space: noSpaceKnown }]))
+    this.#barred = barredStoreIds
+    this.#misfits.clear()
+    if (digest === 0) this.#rules = undefined
+    else if (digest !== this.#rules?.digest && !this.#isFetching) this.#fetch()
+  }
+
+  #fetch(): void {
+    this.#isFetching = true
+    void this.#pd.getPlacement().then(text => {
+      this.#rules = { digest: placementDigest(text), layout: layoutOf(text) }
+      this.#misfits.clear()
+    }, (error: unknown) => { ignore(error, 'the next heartbeat fetches them again') }).finally(() => { this.#isFetching = false })
+  }
+
+  zoneOf(id: StoreId): string { return labelOf(this.#stores.get(id)?.meta.labels ?? {}, 'zone') }
+  pathTo(id: StoreId): ReturnType<Topology['pathTo']> { return this.#paths.to(id) }
+  isBarred(id: StoreId): boolean { return this.#barred.includes(id) || this.#stores.get(id)?.meta.state === 'offline' }
+
+  leaderMisfits(startKey: Uint8Array, peers: readonly PeerRef[]): ReadonlyMap<StoreId, number> | undefined {
+    const rules = this.#rules?.layout?.at(keyText(startKey))
+    if (rules?.caresWhoLeads !== true) return undefined
+    const key = `${peers.map(({ storeId, role }) => `${storeId}${role}`).join()} ${rules.start}`
+    let misfits = this.#misfits.get(key)
+    if (misfits === undefined) this.#misfits.set(key, misfits = leaderMisfits(peers, rules, this.#stores))
+    return misfits
+  }
+}
+
+/** @returns undefined for rules that only a newer version can read */
+function layoutOf(text: string): Layout | undefined {
+  const parsed = parsePlacement(text)
+  if (!parsed.ok) return undefined
+  const groups = new Map(parsed.value.flatMap(change => change.kind === 'putGroup' ? [[change.group.id, change.group] as const] : []))
+  const layout = Layout.of(parsed.value.flatMap(change => change.kind === 'putRule' ? [change.rule] : []), groups)
+  return layout.ok ? layout.value : undefined
+}

@@ -1,0 +1,62 @@
+import { compareDistances } from '../../common/distance.js'
+import { keepsVote } from '../../common/region.js'
+import type { PeerRef, Region } from '../../common/region.js'
+import type { RawNode } from '../../raft/raw-node.js'
+import type { Neighbours, NeighboursHolder } from './neighbours.js'
+
+/** What it needs of StoreShared, and of a Peer. */
+interface Holder extends NeighboursHolder { readonly neighbours: Neighbours }
+interface Replica {
+  readonly region: Region | undefined
+  readonly node: RawNode
+  readonly self: PeerRef
+  readonly isLeader: boolean
+  readonly leaderRef: PeerRef | undefined
+}
+
+export type PeerOrder = (left: PeerRef, right: PeerRef) => number
+
+/** Ranks a region's replicas as its leader, for the transfers that this store starts by itself and to bias elections. */
+export class LeaderChoice {
+  readonly #shared: Holder
+
+  constructor(shared: Holder) { this.#shared = shared }
+
+  /**
+   * By PD's wishes: stores that it keeps leaders off come last, and the placement rules order the rest.
+   * @param peers  the region's replicas, as they will be after any membership change that is under way
+   */
+  byPlacement({ region }: Replica, peers: readonly PeerRef[] = region?.peers ?? []): PeerOrder {
+    const { topology } = this.#shared.deps
+    const misfits = region && topology?.leaderMisfits(region.startKey, peers)
+    const bar = ({ storeId }: PeerRef): number => Number(topology?.isBarred(storeId) === true)
+    const misfit = ({ storeId }: PeerRef): number => misfits?.get(storeId) ?? 0
+    return (left, right) => bar(left) - bar(right) || misfit(left) - misfit(right)
+  }
+
+  /** By placement, then by the stability of the connection, then by distance: the clients are probably near the present leader. */
+  order(peer: Replica, peers?: readonly PeerRef[]): PeerOrder {
+    const { neighbours } = this.#shared
+    const byPlacement = this.byPlacement(peer, peers)
+    return (left, right) => byPlacement(left, right)
+      || Number(neighbours.isStable(right.storeId)) - Number(neighbours.isStable(left.storeId))
+      || compareDistances(neighbours.rttMs(left.storeId), neighbours.rttMs(right.storeId))
+  }
+
+  /** Whether a voter other than the lost leader should rather win the election. */
+  yields(peer: Replica): boolean {
+    const { region, node, self } = peer
+    const byPlacement = this.byPlacement(peer)
+    return region?.peers.some(one =>
+      keepsVote(one) && one.peerId !== node.lead && byPlacement(one, self) < 0 && !this.#shared.neighbours.isFailing(one.storeId)) === true
+  }
+
+  /** See Whereabouts. Within one data center it is 0, and looks at no region. */
+  roundTripTicks(peer: Replica): number {
+    const { neighbours, config: { tickMs } } = this.#shared
+    if (neighbours.farthestMs < tickMs / 4) return 0
+    const { region, isLeader, leaderRef } = peer
+    const others = isLeader || leaderRef === undefined ? region?.peers.filter(keepsVote) ?? [] : [leaderRef]
+    return Math.max(0, ...others.map(one => neighbours.rttMs(one.storeId))) / tickMs
+  }
+}

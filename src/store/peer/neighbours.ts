@@ -1,0 +1,94 @@
+import type { RegionId, StoreId } from '../../common/ids.js'
+import type { Region } from '../../common/region.js'
+import { Stability } from '../../common/stability.js'
+import type { StoreDependencies } from '../api.js'
+import { storeLimits } from '../config.js'
+
+/** A connection is pinged once a second. After this many patrols without any input it has been interrupted. */
+const silentPatrolsMax = 2
+/** A store that has been disconnected for this many patrols is forgotten, unless it shares a region with this one. */
+const forgottenPatrols = 60
+
+/** What it needs of StoreShared. */
+export interface NeighboursHolder extends Pick<StoreDependencies, 'env' | 'config'> {
+  readonly deps: Pick<StoreDependencies, 'storeId' | 'topology'>
+  readonly peers: ReadonlyMap<RegionId, { readonly region: Region | undefined }>
+}
+
+interface Neighbour {
+  readonly stability: Stability
+  rttMs: number
+  receivedBytes: number
+  silentPatrols: number
+}
+
+/** What this store has observed of the stores that it sends Raft messages to: their distance, and whether the connection is stable. */
+export class Neighbours {
+  readonly #shared: NeighboursHolder
+  readonly #known = new Map<StoreId, Neighbour>()
+  /** The stores whose connection was interrupted recently, as of the last patrol. */
+  unstable: readonly StoreId[] = []
+  /** The longest round-trip time to any of them. */
+  farthestMs = 0
+
+  constructor(shared: NeighboursHolder) { this.#shared = shared }
+
+  get #nowMs(): number { return this.#shared.env.clock.monotonicMs() }
+
+  /** 0 if it has not been measured. */
+  rttMs(id: StoreId): number { return this.#known.get(id)?.rttMs ?? 0 }
+  isStable(id: StoreId): boolean { return this.#known.get(id)?.stability.isStable(this.#nowMs) !== false }
+  isFailing(id: StoreId): boolean { return this.#known.get(id)?.stability.isFailing === true }
+
+  /** False if either store has no `zone` label. */
+  isInOtherZone(id: StoreId): boolean {
+    const { topology, storeId } = this.#shared.deps
+    const [own, other] = [topology?.zoneOf(storeId) ?? '', topology?.zoneOf(id) ?? '']
+    return own !== '' && other !== '' && own !== other
+  }
+
+  onLinkUp(id: StoreId): void {
+    if (this.#shared.deps.topology === undefined) return
+    let one = this.#known.get(id)
+    if (one === undefined) {
+      const stability = new Stability(this.#shared.config.stableMs ?? storeLimits.stableMs)
+      this.#known.set(id, one = { stability, rttMs: 0, receivedBytes: 0, silentPatrols: 0 })
+    }
+    this.#measure(id, one)
+    this.farthestMs = Math.max(this.farthestMs, one.rttMs)
+  }
+
+  /** A single restart within the zone delays nothing. */
+  onLinkDown(id: StoreId): void { this.#known.get(id)?.stability.failed(this.#nowMs, this.isInOtherZone(id) ? undefined : 0) }
+
+  /**
+   * Call it once a second. It counts calls, so a pause of this process is not held against the others.
+   * @returns whether `unstable` has changed
+   */
+  patrol(): boolean {
+    this.farthestMs = 0
+    for (const [id, one] of this.#known) {
+      this.#measure(id, one)
+      if (one.silentPatrols === silentPatrolsMax) this.onLinkDown(id)
+      if (one.silentPatrols % forgottenPatrols === forgottenPatrols - 1 && !this.#sharesRegion(id)) this.#known.delete(id)
+      else this.farthestMs = Math.max(this.farthestMs, one.rttMs)
+    }
+    const before = this.unstable.join()
+    this.unstable = [...this.#known.keys()].filter(id => !this.isStable(id))
+    return this.unstable.join() !== before
+  }
+
+  #measure(id: StoreId, one: Neighbour): void {
+    const { rttMs, receivedBytes, connections } = this.#shared.deps.topology!.pathTo(id)
+    const isHeard = connections > 0 && receivedBytes !== one.receivedBytes
+    one.rttMs = rttMs
+    one.receivedBytes = receivedBytes
+    one.silentPatrols = isHeard ? 0 : one.silentPatrols + 1
+    if (isHeard) one.stability.responded(this.#nowMs)
+  }
+
+  #sharesRegion(id: StoreId): boolean {
+    for (const { region } of this.#shared.peers.values()) if (region?.peers.some(one => one.storeId === id) === true) return true
+    return false
+  }
+}

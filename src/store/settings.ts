@@ -1,0 +1,54 @@
+/** Times are in ms and sizes in bytes; the defaults are in store/config.ts. The config file uses TiKV's names (`raftstore.*`). */
+export interface StoreConfig {
+  readonly tickMs: number
+  readonly heartbeatTicks: number
+  readonly electionTicksMin: number
+  /** The length of the vote guard (docs/design/leases.md). */
+  readonly leaseTicks: number
+  readonly leaseMs: number
+  readonly raftMessageBytesMax: number
+  readonly raftInflightMessagesMax: number
+  /** How long entries may be withheld from followers that the quorum does not need. 0: they never are. */
+  readonly lazyAppendMs: number
+  readonly uncommittedBytesMax: number
+  readonly proposalsPendingMax: number
+  /** Limit on committed bytes, over all regions, that are waiting for the engine. Above it, no more entries are taken from Raft. */
+  readonly applyPendingBytesMax: number
+  /** Limit on the bytes of unsettled client writes, over all regions. Above it, writes get `ServerIsBusy`. */
+  readonly writesPendingBytesMax: number
+  /** Limits on memtable size and pending compaction bytes. Above either, writes get `ServerIsBusy`. */
+  readonly memtableBytesMax: number
+  readonly compactionBytesMax: number
+  readonly logGcTickMs: number
+  /** Entries kept for slow followers before they need a snapshot. */
+  readonly logGcCountLimit: number
+  readonly logGcBytesLimit: number
+  /** An idle engine is flushed after this time, so that the Raft log can be truncated. */
+  readonly idleFlushMs: number
+  readonly snapshotChunkBytes: number
+  readonly snapshotBytesPerSecond: number
+  readonly snapshotConcurrencyMax: number
+  readonly regionHeartbeatMs: number
+  readonly storeHeartbeatMs: number
+  readonly peerStaleMs: number
+  /** A region without reads or writes for this long hibernates (peer/hibernation.ts). */
+  readonly hibernateAfterMs: number
+  /** After an interruption, a store gets leaders from this one once it has responded without a gap for this long. Default: 10 s. */
+  readonly stableMs?: number
+  /** A stopping store exits when it has had no request to redirect for this long. */
+  readonly stopQuietMs: number
+  readonly reserveDiskBytes: number
+  /** A region above either `Max` limit is split into parts of about the `Split` size (split/split-checker.ts). */
+  readonly regionSplitBytes: number
+  readonly regionMaxBytes: number
+  readonly regionSplitKeys: number
+  readonly regionMaxKeys: number
+  readonly splitCheckMs: number
+  /** A region with this many requests a second for `splitDetectSeconds` is split to halve its load (split/load-splits.ts). */
+  readonly splitRequestsMin: number
+  readonly splitDetectSeconds: number
+  /** How often the store checks for expired rows that are worth sweeping. */
+  readonly ttlCheckMs: number
+  /** How often the store checks for old versions to collect. */
+  readonly gcCheckMs: number
+}

@@ -1,0 +1,14 @@
+import type { StoreId } from '../common/ids.js'
+import type { PeerRef } from '../common/region.js'
+
+/** Where the other stores are, and which of them should lead. */
+export interface Topology {
+  /** A store's `zone` label; '' if it has none. */
+  zoneOf(storeId: StoreId): string
+  /** What the transport has measured on this store's connections to another one. */
+  pathTo(storeId: StoreId): { readonly rttMs: number; readonly receivedBytes: number; readonly connections: number }
+  /** Whether PD keeps leaders off the store. */
+  isBarred(storeId: StoreId): boolean
+  /** How badly each of a region's stores fits the placement rules as its leader; undefined if the rules do not care. */
+  leaderMisfits(startKey: Uint8Array, peers: readonly PeerRef[]): ReadonlyMap<StoreId, number> | undefined
+}
