@@ -1,5 +1,6 @@
 import { isAbsolute } from 'node:path'
 import type { Command } from 'commander'
+import { geoClients, geoRows } from './geo/rows.js'
 import { BenchError } from './harness/figures.js'
 import { parse, type BenchOptions } from './harness/options.js'
 import type { RunContext } from './harness/run-context.js'
@@ -82,6 +83,10 @@ ${wordList()}
 targets [ROW...] prints each row's ratio beside its required figure. It runs 5 rounds of 2 s after a 5 s warm-up, on 50,000 keys.
 ${targets.map(({ name, about }) => `  ${name.padEnd(13)} ${about}`).join('\n')}
 
+geo [ROW...] runs three zones with delays and limited rates between them. It exits with 1 if a row misses its required value.
+${geoRows.map(({ name, situation }) => `  ${name.padEnd(13)} ${situation}`).join('\n')}
+${geoClients.map(({ name, about }) => `  ${name.padEnd(13)} ${about}`).join('\n')}
+
 Without --pd, the command starts PD and three stores on loopback, and deletes their data at the end.
 Both karst and etcd sync each put on a majority before they acknowledge it.
 
@@ -97,6 +102,7 @@ Examples:
   karst bench coprocessor --vs postgres         compare push-down queries with PostgreSQL (Debian: postgresql)
   karst bench targets --vs ../290b2f5           all performance targets, in about ten minutes
   karst bench targets go-put --pd 10.0.0.1:2379  compare with a running cluster, such as TiKV, through client-go
+  karst bench geo                               geo-replication, in about six minutes
   karst bench failover --vs etcd                kill the leader of each system five times`
 
 /** `karst bench` */
@@ -134,7 +140,8 @@ export function register(program: Command): void {
 }
 
 async function main(names: readonly string[], options: BenchOptions, command: Command): Promise<void> {
-  const special = names[0] === 'targets' ? targetsOf(names.slice(1), options, command) : specialOf(names, options, command)
+  const special = names[0] === 'targets' ? targetsOf(names.slice(1), options, command)
+    : names[0] === 'geo' ? geoOf(names.slice(1), options, command) : specialOf(names, options, command)
   const chosen = special ? [] : workloadsOf(names, command)
   if (options.vs === 'postgres' && special?.name !== 'coprocessor') {
     command.error('error: --vs postgres needs the workload coprocessor', { exitCode: 2, code: 'karst.usage' })
@@ -177,6 +184,16 @@ function targetsOf(names: readonly string[], options: BenchOptions, command: Com
   if (options.vs !== undefined && !isAbsolute(options.vs)) command.error('error: targets takes only a checkout as --vs', usage)
   const rows = targets.filter(row => names.length === 0 || names.includes(row.name))
   return { name: 'targets', run: async (...of) => await (await import('./targets/run.js')).runTargets(rows, ...of) }
+}
+
+function geoOf(names: readonly string[], options: BenchOptions, command: Command): Omit<Special, 'about'> {
+  const known = [...geoRows, ...geoClients].map(row => row.name)
+  const unknown = names.find(name => !known.includes(name))
+  if (unknown !== undefined) command.error(`error: unknown row ${unknown}; choose from ${known.join(' ')}`, usage)
+  if (options.pd || options.vs !== undefined) command.error('error: geo starts its own cluster; remove --pd and --vs', usage)
+  const isChosen = ({ name }: { readonly name: string }): boolean => names.length === 0 || names.includes(name)
+  const [rows, clients] = [geoRows.filter(isChosen), geoClients.filter(isChosen)]
+  return { name: 'geo', run: async (...of) => await (await import('./geo/run.js')).runGeo(rows, clients, ...of) }
 }
 
 /** Never resolves. After Ctrl-C the work has some seconds to end by itself; then we leave, and our processes and data with us. */

@@ -9,16 +9,20 @@ import { isTxn, type CommitOptions } from '../workloads/workloads.js'
 
 /** It shares the module, and so the pinned versions, of the judge of the same client. */
 const moduleFolder = fileURLToPath(new URL('../../../test/compat/client-go/', import.meta.url))
-const program = fileURLToPath(new URL('../../native/go-load', import.meta.url))
+const programPath = (name: string): string => fileURLToPath(new URL(`../../native/go-${name}`, import.meta.url))
+const program = programPath('load')
 const buildSecondsMax = 1_200
 /** Drawn here, so that all clients run the same workloads. */
 const operationsDrawn = 50_000
 
-/** Minutes from an empty cache, a second afterwards. */
-export async function buildGoLoader(signal: AbortSignal): Promise<void> {
+/** Builds a program of the module: minutes from an empty cache, a second afterwards. @returns its path */
+export async function buildGoProgram(name: 'load' | 'geo', signal: AbortSignal): Promise<string> {
   if (!hasCommand('go')) throw new BenchError('client-go needs Go 1.23 or later: https://go.dev/dl')
-  await run('go', ['build', '-C', moduleFolder, '-o', program, './load'], buildSecondsMax, signal)
+  await run('go', ['build', '-C', moduleFolder, '-o', programPath(name), `./${name}`], buildSecondsMax, signal)
+  return programPath(name)
 }
+
+export async function buildGoLoader(signal: AbortSignal): Promise<void> { await buildGoProgram('load', signal) }
 
 export interface GoOperation {
   readonly does: string

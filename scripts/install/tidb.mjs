@@ -20,13 +20,20 @@ const progressMs = 10_000
 /** The abbreviated hash of the pinned TiDB commit. */
 export const tidbCommit = () => /pingcap\/tidb v\S+-(\w+)/.exec(readFileSync(join(moduleFolder, 'go.mod'), 'utf8'))?.[1] ?? ''
 
+/** @param {keyof typeof packages} program */
+const cacheName = program =>
+  `${program}-${tidbCommit()}-${hashOf(['packaging/tidb/go.mod'], process.platform, process.arch).substring(0, 8)}`
+
+/** The path of the pinned tidb-server, if it has been built. */
+export const cachedTidb = () => findCached(cacheName('tidb-server'))
+
 /**
  * @param {keyof typeof packages} [program]
  * @returns {Promise<string>} its path
  * @throws SetupError
  */
 export async function installTidb(program = 'tidb-server') {
-  const name = `${program}-${tidbCommit()}-${hashOf(['packaging/tidb/go.mod'], process.platform, process.arch).substring(0, 8)}`
+  const name = cacheName(program)
   const cached = findCached(name)
   if (cached !== undefined) return cached
   if (!hasCommand('go')) {

@@ -1,0 +1,122 @@
+/** Restarts and partitions. */
+import type { KarstClient } from '../../src/client/client.js'
+import { engineKeyOfText } from '../../src/verify/cluster-access.js'
+import type { Zone } from '../../src/verify/zones/three-zones.js'
+import { median } from '../harness/figures.js'
+import { isServed } from './reads.js'
+import type { Outcome } from './rows.js'
+import { counted, Counter, expectValue, longRoundTrips, sample, secondsText, tripsText } from './trial.js'
+import type { Leadership, Trial } from './trial.js'
+
+const lookMs = 250
+const returnMsMax = 90_000
+
+/** @returns how long it took until a led all the groups; undefined if it did not happen in time */
+async function untilLedByA(trial: Trial, groups: readonly (() => Promise<Leadership>)[], onSeen?: (zone: Zone) => void):
+  Promise<number | undefined> {
+  for (const startMs = performance.now(); performance.now() - startMs < returnMsMax; await trial.pause(lookMs)) {
+    const zones = (await Promise.all(groups.map(leader => leader()))).map(({ zone }) => zone)
+    for (const zone of zones) if (zone !== undefined) onSeen?.(zone)
+    if (zones.every(zone => zone === 'a')) return performance.now() - startMs
+  }
+  return undefined
+}
+
+const returnText = (ms: number | undefined): string =>
+  ms === undefined ? `not back in a after ${secondsText(returnMsMax)}` : `back in a after ${secondsText(ms)}`
+
+export async function pdRestart(trial: Trial): Promise<Outcome> {
+  const { cluster, cluster: { processes } } = trial
+  const [client, counter] = [await trial.client('a'), new Counter('restart/counter')]
+  const before = await sample(() => counter.increment(client))
+  await processes.stop(cluster.member('a'))
+  processes.launch(cluster.member('a'))
+  const others = new Set<Zone>()
+  const backMs = await untilLedByA(trial, [() => trial.pdLeader()], zone => { if (zone !== 'a') others.add(zone) })
+  const after = await sample(() => counter.increment(client))
+  await counter.check(client)
+  return {
+    measured: `led by ${[...others].join(' and ') || 'no other zone'}, ${returnText(backMs)}; `
+      + `a transaction takes ${median(after).toFixed(0)} ms, before ${median(before).toFixed(0)}`,
+    isMet: backMs !== undefined && longRoundTrips(after) === 0,
+  }
+}
+
+export async function oneWay(trial: Trial): Promise<Outcome> {
+  const limitMs = 20_000
+  const [client, counter] = [await trial.client('b'), new Counter('way/counter')]
+  await counter.increment(client)
+  trial.cluster.network.drop('a', 'b')
+  const cutAtMs = performance.now()
+  // A read finds the new path, because a write that is lost on the old one would have an unknown outcome.
+  while (!await isServed(counter.check(client))) {
+    if (performance.now() - cutAtMs > limitMs) return { measured: `nothing is served in ${secondsText(limitMs)}`, isMet: false }
+  }
+  const firstMs = performance.now() - cutAtMs
+  const latencies = await sample(() => counter.increment(client))
+  const isNewServed = await isServed(trial.client('b').then(async fresh => {
+    await counter.check(fresh)
+    await fresh.raw.put('way', 'through c')
+    expectValue('way', await client.raw.get('way'), 'through c')
+  }))
+  await counter.check(await trial.client('c'))
+  return {
+    measured: `served after ${secondsText(firstMs)}; a transaction takes ${tripsText(latencies)}; `
+      + `new client ${isNewServed ? 'served' : 'fails'}`,
+    isMet: isNewServed,
+  }
+}
+
+/** Writes new keys until `isOver`, and checks them. @returns the intervals between acknowledged writes, in ms */
+async function writeUntil(trial: Trial, client: KarstClient, isOver: () => boolean): Promise<number[]> {
+  const [gaps, keys]: [number[], string[]] = [[], []]
+  let lastMs = performance.now()
+  for (let at = 0; !isOver(); at++) {
+    const key = `flap/${at}`
+    if (await isServed(client.raw.put(key, key, { retryUndetermined: true }))) {
+      keys.push(key)
+      gaps.push(performance.now() - lastMs)
+      lastMs = performance.now()
+    }
+    await trial.pause(50)
+  }
+  const values = keys.length === 0 ? [] : await client.raw.batchGet(keys)
+  keys.forEach((key, at) => { expectValue(key, values[at], key) })
+  return [...gaps, performance.now() - lastMs]
+}
+
+export async function flapping(trial: Trial): Promise<Outcome> {
+  const [flaps, phaseMs, stallMs] = [5, 3_000, 1_000]
+  const { network } = trial.cluster
+  const regionId = await trial.regionOf(engineKeyOfText('flap/'))
+  const groups = [() => trial.regionLeader(regionId), () => trial.pdLeader()]
+  const client = await trial.client('b')
+  const leaders = await Promise.all(groups.map(leader => leader()))
+  let returns = 0
+  const watch = async (): Promise<void> => {
+    for (const untilMs = performance.now() + phaseMs; performance.now() < untilMs;) {
+      await trial.pause(Math.min(lookMs, untilMs - performance.now()))
+      for (const [at, now] of (await Promise.all(groups.map(leader => leader()))).entries()) {
+        if (now.zone === undefined) continue
+        if (now.zone === 'a' && leaders[at]!.zone !== 'a') returns++
+        leaders[at] = now
+      }
+    }
+  }
+  let isOver = false
+  const flap = async (): Promise<void> => {
+    for (let count = 0; count < flaps; count++) {
+      network.isolate('a')
+      await watch()
+      network.heal()
+      await watch()
+    }
+  }
+  const [gaps] = await Promise.all([writeUntil(trial, client, () => isOver), flap().finally(() => { isOver = true })])
+  const [stalls, backMs] = [gaps.filter(ms => ms > stallMs), await untilLedByA(trial, groups)]
+  return {
+    measured: `${counted(returns, 'early return')}; b's writes stall ${counted(stalls.length, 'time')} `
+      + `(${secondsText(stalls.reduce((sum, ms) => sum + ms, 0))}); ${returnText(backMs === undefined ? undefined : backMs + phaseMs)}`,
+    isMet: returns === 0 && stalls.length <= 1 && backMs !== undefined,
+  }
+}

@@ -1,0 +1,101 @@
+import { loadavg } from 'node:os'
+import { join, resolve } from 'node:path'
+import { farRttMs, nearRttMs, threeZones } from '../../src/verify/zones/three-zones.js'
+import { ZoneCluster } from '../../src/verify/zones/zone-cluster.js'
+import { BenchError, median } from '../harness/figures.js'
+import { describe, machineFacts } from '../harness/machine.js'
+import type { BenchOptions } from '../harness/options.js'
+import { temporaryFolder } from '../harness/processes.js'
+import { asTable, markdownTable } from '../harness/report.js'
+import type { RunContext } from '../harness/run-context.js'
+import { printSection } from '../harness/section.js'
+import type { ClientReport, GeoClient, GeoRow, Outcome } from './rows.js'
+import { longRoundTrips, Trial } from './trial.js'
+
+export interface GeoResults {
+  readonly rows: (Omit<GeoRow, 'run'> & Outcome)[]
+  readonly clients: ({ readonly name: string } & ClientReport)[]
+  /** Clients that could not run on this machine. */
+  readonly skipped: string[]
+  /** Failures that belong to no row. */
+  readonly errors: string[]
+}
+
+/** `karst bench geo`. @throws BenchError, after printing the tables, if a row missed its required value or anything failed */
+export async function runGeo(rows: readonly GeoRow[], clients: readonly GeoClient[], options: BenchOptions, context: RunContext):
+  Promise<void> {
+  const facts = describe(machineFacts(resolve(options.dir)))
+  const path = join(resolve(options.dir), `geo-${process.pid}`)
+  const [folder, loadBefore] = [temporaryFolder(path), loadavg()[0]!]
+  const results: GeoResults = { rows: [], clients: [], skipped: [], errors: [] }
+  const cluster = await ZoneCluster.start({ folder: path, flags: (options.set ?? []).flatMap(one => ['--set', one]) })
+  try {
+    await measure(new Trial(cluster, context.signal), rows, clients, results)
+  } catch (error) {
+    if (context.signal.aborted) throw error
+    results.errors.push(`the remaining rows did not run: ${(error as Error).message}`)
+  } finally {
+    results.errors.push(...cluster.processes.crashes.map(crash => crash.text))
+    await cluster.close()
+    folder.remove()
+  }
+  print(results, `${facts}, load average ${loadBefore.toFixed(1)} before the run`, options, context)
+  const problems = problemsOf(results)
+  if (problems.length > 0) throw new BenchError(problems.join('\n'))
+}
+
+export function problemsOf({ rows, errors }: GeoResults): string[] {
+  const missed = rows.filter(row => !row.isMet).map(row => row.name)
+  return [...missed.length === 0 ? [] : [`rows that miss their required value: ${missed.join(', ')}`], ...errors]
+}
+
+async function measure(trial: Trial, rows: readonly GeoRow[], clients: readonly GeoClient[], results: GeoResults): Promise<void> {
+  const begin = async (name: string): Promise<void> => {
+    trial.signal.throwIfAborted()
+    process.stderr.write(`${name} …\n`)
+    await trial.reset()
+  }
+  await trial.prepare()
+  for (const { run, ...row } of rows) {
+    await begin(row.name)
+    const failed = (error: unknown): Outcome => ({ measured: `failed: ${(error as Error).message}`, isMet: false })
+    results.rows.push({ ...row, ...await run(trial).catch(failed) })
+  }
+  for (const { name, run } of clients) {
+    await begin(name)
+    try {
+      const report = await run(trial)
+      if (typeof report === 'string') results.skipped.push(`${name} was not measured: ${report}`)
+      else results.clients.push({ name, ...report })
+    } catch (error) {
+      results.errors.push(`${name} failed: ${(error as Error).message}`)
+    }
+  }
+  trial.signal.throwIfAborted()
+}
+
+/** A row for each request of each client, with the long round trips and the median latency from each zone. */
+export const roundTripRows = (clients: GeoResults['clients']): string[][] => clients.flatMap(({ name, byZone }) =>
+  Object.keys(Object.values(byZone)[0] ?? {}).map(request => [name, request, ...threeZones.map(zone => {
+    const latencies = byZone[zone]?.[request]
+    return latencies === undefined ? '–' : `${longRoundTrips(latencies)} (${median(latencies).toFixed(0)} ms)`
+  })]))
+
+function print(results: GeoResults, facts: string, options: BenchOptions, context: RunContext): void {
+  const required = {
+    heads: ['row', 'situation', 'measured', 'required', 'met'],
+    rows: results.rows.map(({ name, situation, measured, required, isMet }) => [name, situation, measured, required, isMet ? 'yes' : 'NO']),
+  }
+  const trips = { heads: ['client', 'request', ...threeZones.map(zone => `from ${zone}`)], rows: roundTripRows(results.clients) }
+  const left = new Set([...required.heads, 'client', 'request'])
+  const notes = [
+    `Zones a and b are ${nearRttMs} ms apart, and c is ${farRttMs} ms from both, unless a row says otherwise. All leaders are in a.`,
+    `Long round trips are the median latency divided by ${farRttMs} ms, rounded down. A busy machine can only raise them.`,
+    ...results.clients.flatMap(client => client.notes), ...results.skipped,
+  ]
+  // Sentences do not fit side by side in a terminal, so each cell has its own lines there.
+  const wrapped = required.rows.map(cells => cells.map(cell => cell.replace(/(.{1,38})(?: |$)/g, '$1\n').trimEnd()))
+  if (wrapped.length > 0) context.print(`${asTable(required.heads, wrapped, left)}\n`)
+  if (options.markdown && wrapped.length > 0) context.print(`${markdownTable(required.heads, required.rows, left)}\n`)
+  printSection({ ...trips, heads: trips.rows.length === 0 ? [] : trips.heads, left, notes, figures: results }, facts, options, context)
+}

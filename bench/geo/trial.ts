@@ -1,0 +1,148 @@
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { KarstClient } from '../../src/client/client.js'
+import { toTxnKey } from '../../src/client/txn/keys.js'
+import { regionFrom } from '../../src/cli/ctl/ctl-scatter.js'
+import { equalBytes, utf8 } from '../../src/common/bytes.js'
+import type { RegionId } from '../../src/common/ids.js'
+import { engineKeyOf } from '../../src/rawkv/codec.js'
+import { peersOn, waitCaughtUp } from '../../src/verify/cluster-access.js'
+import { isAlive } from '../../src/verify/process-cluster.js'
+import { patienceMs, waitFor } from '../../src/verify/waiting.js'
+import { farRttMs, shapeTwoCities, threeZones } from '../../src/verify/zones/three-zones.js'
+import type { Zone } from '../../src/verify/zones/three-zones.js'
+import type { ZoneCluster } from '../../src/verify/zones/zone-cluster.js'
+import { BenchError, median, metric } from '../harness/figures.js'
+
+export const samples = 9
+/** Requests that open connections and fetch routes, and are not measured. */
+export const warmUps = 3
+
+/** Transactional keys below this one are in another region than the keys from it on. */
+const secondRegion = 'z'
+export const engineKeyOfTxn = (key: string): Uint8Array => engineKeyOf(toTxnKey(0, key))
+/** Written before the first row, so that stale reads can find it. */
+export const oldKey = { key: 'old', value: 'written first' } as const
+
+/** An upper bound on the round trips to or from zone c that most of these requests made. */
+export const longRoundTrips = (latenciesMs: readonly number[]): number => Math.floor(median(latenciesMs) / farRttMs)
+export const secondsText = (ms: number): string => `${(ms / 1_000).toFixed(1)} s`
+export const megabytesText = (bytes: number): string => `${(bytes / 1e6).toFixed(2)} MB`
+export const counted = (count: number, noun: string): string => `${count} ${noun}${count === 1 ? '' : 's'}`
+export const tripsText = (latenciesMs: readonly number[]): string =>
+  `${counted(longRoundTrips(latenciesMs), 'long round trip')} (${median(latenciesMs).toFixed(0)} ms)`
+
+/** The cluster returned something else than was written. A row never treats this as mere unavailability. */
+export class WrongDataError extends BenchError {}
+
+/** @throws WrongDataError */
+export function expectValue(what: string, found: Uint8Array | undefined, written: string | Uint8Array): void {
+  if (found !== undefined && equalBytes(found, typeof written === 'string' ? utf8(written) : written)) return
+  throw new WrongDataError(`wrong data: ${what} ${found === undefined ? 'is missing' : 'differs from what was written'}`)
+}
+
+export async function timed(work: () => Promise<unknown>): Promise<number> {
+  const startMs = performance.now()
+  await work()
+  return performance.now() - startMs
+}
+
+/** The latencies of a request that is repeated, without the first few. */
+export async function sample(request: () => Promise<unknown>): Promise<number[]> {
+  const latencies: number[] = []
+  while (latencies.length < warmUps + samples) latencies.push(await timed(request))
+  return latencies.slice(warmUps)
+}
+
+/** A key that transactions increment. Each one checks that it reads what the last one wrote. */
+export class Counter {
+  #count = 0
+
+  constructor(readonly key: string) {}
+
+  async increment(client: KarstClient, pessimistic = false): Promise<void> {
+    await client.transact(async txn => {
+      const found = await (pessimistic ? txn.getForUpdate(this.key) : txn.get(this.key))
+      expectValue(this.key, found ?? utf8('0'), String(this.#count))
+      txn.put(this.key, String(this.#count + 1))
+    }, { pessimistic })
+    this.#count++
+  }
+
+  async check(client: KarstClient): Promise<void> { expectValue(this.key, await client.snapshot().get(this.key), String(this.#count)) }
+}
+
+/** The node that leads a Raft group, according to the nodes themselves, and the highest term among them. */
+export interface Leadership {
+  readonly zone: Zone | undefined
+  readonly term: number
+}
+
+/** The cluster that all rows share, and what they observe of it from outside its network. */
+export class Trial {
+  /** When `oldKey` was committed. */
+  oldKeyAtMs = NaN
+
+  constructor(readonly cluster: ZoneCluster, readonly signal: AbortSignal) {}
+
+  async prepare(): Promise<void> {
+    const { admin } = this.cluster
+    for (const key of [oldKey.key.substring(0, 1), secondRegion]) await regionFrom(admin, engineKeyOfTxn(key))
+    await admin.client.transact(txn => { txn.put(oldKey.key, oldKey.value) })
+    this.oldKeyAtMs = performance.now()
+  }
+
+  /** Undoes the faults of a row, and waits until the leaders are in a and all replicas have caught up. */
+  async reset(): Promise<void> {
+    const { cluster, cluster: { network, processes } } = this
+    cluster.closeClients()
+    network.heal()
+    shapeTwoCities(network)
+    for (const node of processes.dead) processes.launch(node)
+    await cluster.settle()
+    await this.caughtUp()
+  }
+
+  caughtUp(timeoutMs = patienceMs): Promise<void> { return waitCaughtUp(this.cluster.processes, this.cluster.admin, timeoutMs) }
+
+  /** Rejects after Ctrl-C. */
+  pause(ms: number): Promise<void> { return sleep(Math.max(0, ms), undefined, { signal: this.signal }) }
+
+  /** A client that has connected, as `connect` returns it. */
+  async client(...of: Parameters<ZoneCluster['client']>): Promise<KarstClient> {
+    const client = this.cluster.client(...of)
+    await client.warmUp()
+    return client
+  }
+
+  bytesInto(zone: Zone): number {
+    return threeZones.reduce((sum, from) => from === zone ? sum : sum + this.cluster.network.bytes(from, zone), 0)
+  }
+
+  bytesOutOf(zone: Zone): number {
+    return threeZones.reduce((sum, to) => to === zone ? sum : sum + this.cluster.network.bytes(zone, to), 0)
+  }
+
+  regionOf(engineKey: Uint8Array): Promise<RegionId> {
+    return waitFor('the region of a key', patienceMs, async () => (await this.cluster.pd.getRegion(engineKey))?.region.regionId)
+  }
+
+  async regionLeader(regionId: RegionId): Promise<Leadership> {
+    return leadershipOf(await Promise.all(threeZones.map(async zone => {
+      const [peer] = await peersOn(this.cluster.admin, this.cluster.store(zone), regionId)
+      return { zone, term: peer?.term ?? 0, isLeader: peer?.role === 'leader' }
+    })))
+  }
+
+  async pdLeader(): Promise<Leadership> {
+    return leadershipOf(await Promise.all(threeZones.filter(zone => isAlive(this.cluster.member(zone))).map(async zone => {
+      // A member that is starting does not listen yet.
+      const page = await fetch(`http://${this.cluster.member(zone).statusAddress}/metrics`).then(response => response.text(), () => '')
+      return { zone, term: metric(page, 'karst_pd_raft_term', '') ?? 0, isLeader: metric(page, 'karst_pd_is_leader', '') === 1 }
+    })))
+  }
+}
+
+function leadershipOf(nodes: readonly { readonly zone: Zone; readonly term: number; readonly isLeader: boolean }[]): Leadership {
+  const term = Math.max(...nodes.map(node => node.term))
+  return { zone: nodes.find(node => node.isLeader && node.term === term)?.zone, term }
+}
