@@ -60,7 +60,10 @@ async function forwarding(trial: Trial, request: Request): Promise<string> {
 
 async function withClient<T>(trial: Trial, program: string, zone: Zone, use: (request: Request) => Promise<T>): Promise<T> {
   const { network, processes } = trial.cluster
-  const child = spawn(program, [processes.pdAddresses.join(), zone, `${staleMs}ms`], { stdio: ['pipe', 'pipe', 'inherit'] })
+  const child = spawn(program, [processes.pdAddresses.join(), zone, `${staleMs}ms`], { stdio: 'pipe' })
+  // Its etcd client logs every retry, so the output matters only if the program exits.
+  let lastLog = ''
+  createInterface({ input: child.stderr }).on('line', line => { lastLog = line })
   await once(child, 'spawn')
   network.place(child.pid!, zone)
   child.stdin.on('error', () => { /* It has exited, which the end of its output shows. */ })
@@ -68,7 +71,7 @@ async function withClient<T>(trial: Trial, program: string, zone: Zone, use: (re
   try {
     return await use(async name => {
       child.stdin.write(`${name}\n`)
-      const { value = 'the program has exited' } = await lines.next() as { readonly value?: string }
+      const { value = `the program has exited: ${lastLog}` } = await lines.next() as { readonly value?: string }
       if (value !== 'ok') throw new (value.startsWith('wrong data') ? WrongDataError : BenchError)(`${name}: ${value}`)
     })
   } finally {

@@ -8,7 +8,7 @@ import type { Trial } from './trial.js'
 const rowCount = 2_000
 const writers = 16
 const rowsPerTransaction = [1, 50]
-const withoutCompression = ['--set', 'server.compression=none']
+const withoutCompression = ['--set', 'server.zone-compression=false']
 
 const pick = (words: string): string => words.split(' ')[randomInt(words.split(' ').length)]!
 

@@ -1,3 +1,4 @@
+import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Connection } from 'mysql2/promise'
 import { cachedTidb } from '#scripts/install/tidb.mjs'
@@ -17,8 +18,10 @@ export async function tidb(trial: Trial): Promise<ClientReport | string> {
   const { network, processes } = trial.cluster
   // TiDB's first start makes thousands of requests in sequence, so the delays begin after it.
   for (const zone of ['a', 'b']) network.shape(zone, 'c', { rttMs: 0 })
+  const config = join(processes.folder, 'tidb.toml')
+  writeFileSync(config, '[labels]\nzone = "c"\n')
   const server = await TidbProcess.spawn({
-    program: await tidbProgram(path), pd: processes.pdAddresses, folder: join(processes.folder, 'tidb'), flags: ['--labels=zone=c'],
+    program: await tidbProgram(path), pd: processes.pdAddresses, folder: join(processes.folder, 'tidb'), flags: [`--config=${config}`],
   })
   try {
     network.place(server.pid!, 'c')

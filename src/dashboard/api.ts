@@ -71,6 +71,17 @@ export type SeriesName = (typeof seriesNames)[number]
 export type Reading = Readonly<Record<SeriesName, number | null>>
 export type Series = { readonly atMs: readonly number[] } & Readonly<Record<SeriesName, readonly (number | null)[]>>
 
+/** One direction between two zones, as their stores report it. A figure is null unless it is current. */
+export interface ZoneLinkRow {
+  readonly from: string
+  readonly to: string
+  readonly isConnected: boolean
+  readonly rttMs: number | null
+  /** Between stores, after compression. */
+  readonly bytesPerSecond: number | null
+  readonly savedBytesPerSecond: number | null
+}
+
 /** All problems with one cause. */
 export interface Cause {
   readonly kind: string
@@ -102,6 +113,8 @@ export interface Overview {
   readonly underReplicatedRegions: number
   readonly members: readonly MemberRow[]
   readonly stores: readonly StoreRow[]
+  /** Absent if the PD leader runs an older release. */
+  readonly zoneLinks?: readonly ZoneLinkRow[]
   readonly latest: Reading
   readonly hottest: readonly (HotRegion & RangeLabel)[]
   readonly schedulers: readonly SchedulerStatus[]
@@ -198,16 +211,26 @@ export interface Located extends RangeLabel {
 
 export const faults = ['kill', 'pause', 'slow', 'cut'] as const
 export type Fault = (typeof faults)[number]
-/** Faults and `heal` take a store id; the other actions take a region id. */
-export const actions = [...faults, 'heal', 'split', 'scatter'] as const
+/** Faults and `heal` take a store id, `split` and `scatter` a region id, and the others the id of a `PlaygroundZone`. */
+export const actions = [...faults, 'heal', 'split', 'scatter', 'cut-zone', 'heal-zone'] as const
 export interface Action { readonly action: (typeof actions)[number]; readonly id: number }
 
 export interface Note { readonly atMs: number; readonly text: string }
+
+export interface PlaygroundZone {
+  readonly id: number
+  readonly name: string
+  readonly isCutOff: boolean
+  /** The URL of the dashboard on a PD member of this zone. */
+  readonly dashboard: string
+}
 
 export interface PlaygroundState {
   /** The faults that this playground can inject. */
   readonly faults: readonly Fault[]
   readonly stores: readonly { readonly storeId: number; readonly fault: Fault | null }[]
+  /** Only with `--geo`. */
+  readonly zones?: readonly PlaygroundZone[]
   /** The current `--demo` scene, or empty. */
   readonly scene: string
   /** The most recent actions. */

@@ -10,6 +10,8 @@ import { rounded } from './format.js'
 import type { Readings } from './readings.js'
 import { StoreProbe } from './store-probe.js'
 import type { Rates, StoreChannel } from './store-probe.js'
+import { ZoneTraffic } from './zone-traffic.js'
+import type { ZonedStore } from './zone-traffic.js'
 
 /** What the dashboard needs from a PD member. */
 export interface DashboardPort {
@@ -31,6 +33,7 @@ export class Survey {
   readonly #port: DashboardPort
   readonly #readings: Readings
   readonly probes = new Map<StoreId, StoreProbe>()
+  readonly zoneTraffic = new ZoneTraffic()
   #tsoBuckets: readonly number[]
   /** The lock waits found in the last round. */
   lockWaits: readonly LockWaitRow[] = []
@@ -52,6 +55,7 @@ export class Survey {
     ])
     this.lockWaits = waits.flat()
     this.storesAsked = asked.length
+    this.zoneTraffic.update(this.#zonedStores())
     const known = served.filter(one => one !== undefined)
     const latency = (of: 'reads' | 'writes', which: 'all' | 'ok', share: number): number | null =>
       quantile(mergeBuckets(known.map(one => one[of][which])), share)
@@ -75,6 +79,16 @@ export class Survey {
   /** The stores that missed their heartbeats or did not respond to the last poll. */
   silentStores(): ReadonlySet<StoreId> {
     return new Set([...this.probes].filter(([id, probe]) => !probe.answers || this.#hasMissedHeartbeats(id)).map(([id]) => id))
+  }
+
+  #zonedStores(): ZonedStore[] {
+    const { env, pd: { state } } = this.#port
+    const [{ liveness }, silent, nowMs] = [this.leadership, this.silentStores(), env.clock.monotonicMs()]
+    return [...this.probes.keys()].flatMap(storeId => {
+      const zone = state.stores.get(storeId)?.labels['zone']
+      const links = silent.has(storeId) ? undefined : liveness.statsOf(storeId)?.links
+      return zone === undefined ? [] : { storeId, zone, links, reportedAtMs: nowMs - liveness.silentMs(storeId, nowMs) }
+    })
   }
 
   #hasMissedHeartbeats(id: StoreId): boolean {

@@ -34,9 +34,9 @@ const storesMin = 3
  */
 export async function playScenes(playground: Playground, show: (scene: Scene) => Promise<void>): Promise<void> {
   for (const [at, scene] of scenes.entries()) {
-    const { stores } = await playground.state()
+    const { stores, zones = [] } = await playground.state()
     if (scene.fault === undefined) await show(scene)
-    else if (stores.length >= storesMin && stores.every(({ fault }) => fault === null)) {
+    else if (stores.length >= storesMin && stores.every(({ fault }) => fault === null) && !zones.some(zone => zone.isCutOff)) {
       const id = stores[at % stores.length]!.storeId
       await playground.act({ action: scene.fault, id })
       await show({ ...scene, text: scene.text.replace('STORE', `store ${id}`) })

@@ -3,10 +3,12 @@ import type { Command } from 'commander'
 import { faults } from '../../dashboard/api.js'
 import { commandTls } from '../../server/network/command-tls.js'
 import { StoreFaults } from '../../server/store/store-faults.js'
+import { twoCitiesNetwork } from '../../verify/zones/three-zones.js'
 import { integerOption } from '../arguments.js'
 import { CommandError, exitCodes } from '../output.js'
 import { PlaygroundControl } from './playground-control.js'
-import type { FaultyStore } from './playground-control.js'
+import type { ControlledZones, FaultyStore } from './playground-control.js'
+import { geoDataDir, geoOptions, placeInZones } from './playground-geo.js'
 import { announce, commandLine, defaultPdPort, reportExit } from './playground-output.js'
 import type { NodeRow, PlaygroundOptions, Running } from './playground-output.js'
 import { Child, extraStoreArgs, isOfPd, spawnPlayground } from './playground-processes.js'
@@ -19,6 +21,7 @@ const help = `
 Examples:
   karst playground                          PD and 3 stores; the data in ./karst-data survives restarts
   karst playground --demo                   add load, a hot spot and a series of faults to watch on the dashboard
+  karst playground --geo                    three zones, one of them 70 ms away; the data is in ${geoDataDir}
   karst playground --tidb                   add a TiDB server for SQL; the first run builds it with Go
   karst playground --tls                    mutual TLS, with a test CA and a certificate for each role
   karst playground --stores 5 --pd 3
@@ -47,6 +50,7 @@ export function register(program: Command): void {
       integerOption(0, 65_000), defaultPdPort)
     .option('--in-memory', 'run all nodes in this process and write nothing to disk')
     .option('--demo', 'generate load on keys under demo/, with a hot spot and a series of faults')
+    .option('--geo', 'run a PD member and a store in each of three zones, with the delays of two distant cities')
     .addOption(new Option('--set <key=value>', 'set a key on every store, or on PD (schedule.*, replication.*, gc.life-time); may be '
       + 'repeated')
       .argParser((text: string, before: readonly string[] = []) => [...before, text]))
@@ -54,7 +58,8 @@ export function register(program: Command): void {
     .option('--tidb [path]', 'start tidb-server on loopback: the given program, or the pinned version, which is built once with Go')
     .option('--tidb-port <port>', 'SQL port of TiDB (a free one if it is taken)', integerOption(0, 65_535), defaultTidbPort)
     .option('--json', 'print endpoints and pids as one JSON line when the cluster is ready')
-    .action(async (given: PlaygroundOptions) => {
+    .action(async (typed: PlaygroundOptions, command: Command) => {
+      const given = typed.geo ? geoOptions(typed, option => command.getOptionValueSource(option) !== 'default') : typed
       const options = given.demo ? { ...given, set: [...demoSettings, ...given.set ?? []] } : given
       const tidb = await PlaygroundTidb.prepare(options)
       const tls = options.tls && openPlaygroundTls(options)
@@ -67,14 +72,21 @@ export function register(program: Command): void {
 async function runProcesses(options: PlaygroundOptions, tidb: PlaygroundTidb, tls: PlaygroundTls | undefined): Promise<number> {
   const startedAtMs = performance.now()
   const { dataDir, pd, stores, pdPort, set = [] } = options
-  const plan: PlaygroundPlan = { stores, pd, dataDir, pdPort, set, hasZones: options.demo === true, security: tls?.nodeKeys ?? {} }
+  const network = options.geo && twoCitiesNetwork()
+  const hasZones = options.demo ?? options.geo ?? false
+  const plan: PlaygroundPlan = { stores, pd, dataDir, pdPort, set, hasZones, network, security: tls?.nodeKeys ?? {} }
   if (!options.json) process.stderr.write(`starting PD and ${stores} ${stores === 1 ? 'store' : 'stores'} …\n`)
-  const children = await spawnPlayground(plan)
+  const children = await spawnPlayground(plan).catch((error: unknown) => {
+    network?.close()
+    throw error
+  })
   const all = (): readonly Child[] => [...children.pd, ...children.stores]
   const [control, stopping] = [new PlaygroundControl(faults), new AbortController()]
   for (const member of children.pd) member.serve(control)
   const stopped = onStopSignal(() => {
     stopping.abort()
+    // Nodes hand over their leaders as they stop, and must reach each other for that.
+    network?.heal()
     void tidb.stop().then(() => { stopChildren(children) })
   }, () => { for (const child of all()) child.kill() })
   const watch = (child: Child): void => {
@@ -84,19 +96,24 @@ async function runProcesses(options: PlaygroundOptions, tidb: PlaygroundTidb, tl
   try {
     running = await Promise.race([rowsOf(children), stopped.then(() => { throw new CommandError('Stopped', 'stopped during startup') })])
     const pdAddresses = running.pd.map(one => one.address)
-    const problem = await settle(pdAddresses, Math.min(stores, 3), tls)
-    await takeControl(control, options, { pd: pdAddresses, stores: faulty(children.stores, watch), tls }, stopping.signal)
-    const addStore = commandLine(extraStoreArgs(plan, pdAddresses))
-    announce(options, running, { tidb: await tidb.start(pdAddresses, tls?.tidb), startedAtMs, problem, addStore, tls })
+    const problem = await settle(pdAddresses, options, tls)
+    const geo = network && { network, dashboards: running.pd.map(one => `${tls ? 'https' : 'http'}://${one.statusAddress}/`) }
+    await takeControl(control, options, { pd: pdAddresses, stores: faulty(children.stores, watch), geo, tls }, stopping.signal)
+    // With --geo, an added store would be behind no relay, and TiDB is in the zone of its only PD address.
+    const addStore = network ? undefined : commandLine(extraStoreArgs(plan, pdAddresses))
+    const tidbRow = await tidb.start(network ? pdAddresses.slice(0, 1) : pdAddresses, tls?.tidb)
+    announce(options, running, { tidb: tidbRow, startedAtMs, problem, addStore, tls })
   } catch (error) {
     await tidb.stop()
     stopChildren(children)
     await allGone(all())
+    network?.close()
     throw error
   }
   all().forEach(watch)
   await stopped
   await allGone(all())
+  network?.close()
   if (!options.json) process.stderr.write(`stopped; the data stays in ${dataDir}\n`)
   return exitCodes.ok
 }
@@ -115,16 +132,21 @@ const faulty = (stores: Child[], onStarted: (child: Child) => void): FaultyStore
   },
 }))
 
-interface Target { readonly pd: readonly string[]; readonly stores: readonly FaultyStore[]; readonly tls: PlaygroundTls | undefined }
+interface Target {
+  readonly pd: readonly string[]
+  readonly stores: readonly FaultyStore[]
+  readonly geo?: ControlledZones | undefined
+  readonly tls: PlaygroundTls | undefined
+}
 
 /** Enables the dashboard's fault buttons and starts the demo, if requested. Both end when `signal` aborts. */
 async function takeControl(control: PlaygroundControl, { demo }: PlaygroundOptions,
-  { pd, stores, tls }: Target, signal: AbortSignal): Promise<void> {
+  { pd, stores, geo, tls }: Target, signal: AbortSignal): Promise<void> {
   const [{ openConnection }, { noLog }, { runDemo }] = await Promise.all([
     import('../../server/connection.js'), import('../../server/process/logging.js'), import('./demo.js')])
   if (signal.aborted) return
   const credentials = tls && commandTls(tls.admin)
-  control.cluster = { stores, connect: () => openConnection({ name: 'playground', log: noLog, pdAddresses: pd, tls: credentials }) }
+  control.cluster = { stores, geo, connect: () => openConnection({ name: 'playground', log: noLog, pdAddresses: pd, tls: credentials }) }
   signal.addEventListener('abort', () => { control.cluster = undefined })
   if (demo) void runDemo(control, control.cluster.connect(), signal)
 }
@@ -134,7 +156,7 @@ async function rowsOf(children: { readonly pd: readonly Child[]; readonly stores
     const { pid, address, addresses, statusAddress, grpcAddress, storeId, dataDir } = await child.ready
     return {
       name: child.plan.name, address: address ?? addresses?.[0] ?? '', statusAddress, grpcAddress, pid, dataDir,
-      ...(storeId !== undefined && { storeId }),
+      ...(storeId !== undefined && { storeId }), ...(child.plan.site && { zone: child.plan.site.zone }),
     }
   }
   const [pd, stores] = await Promise.all([Promise.all(children.pd.map(row)), Promise.all(children.stores.map(row))])
@@ -142,14 +164,16 @@ async function rowsOf(children: { readonly pd: readonly Child[]; readonly stores
 }
 
 /** Waits until the cluster has settled. @returns the problem, if it did not settle in time */
-async function settle(pdAddresses: readonly string[], replicas: number, tls: PlaygroundTls | undefined): Promise<string | undefined> {
+async function settle(pdAddresses: readonly string[], { stores, geo }: PlaygroundOptions, tls: PlaygroundTls | undefined):
+  Promise<string | undefined> {
   const [{ openConnection }, { untilSettled }, { noLog }] = await Promise.all([
     import('../../server/connection.js'), import('../../server/settled.js'), import('../../server/process/logging.js')])
   const connection = openConnection({
     name: 'playground', log: noLog, pdAddresses, timeoutMs: settleMsMax, tls: tls && commandTls(tls.admin),
   })
   try {
-    await untilSettled(connection.pd, replicas, settleMsMax)
+    await untilSettled(connection.pd, Math.min(stores, 3), settleMsMax)
+    if (geo) await placeInZones(connection.pd, settleMsMax)
     return undefined
   } catch (error) {
     return (error as Error).message

@@ -2,6 +2,7 @@ import { regionId } from '../../common/ids.js'
 import type { Action, Fault, Note, Playground, PlaygroundState } from '../../dashboard/api.js'
 import type { Connection } from '../../server/connection.js'
 import { slowDiskMs } from '../../server/store/store-faults.js'
+import type { ZoneNetwork } from '../../verify/zones/zone-network.js'
 import { callLeader } from '../ctl/call-leader.js'
 
 /** A store of the playground, in a process of its own or in this one. */
@@ -13,7 +14,14 @@ export interface FaultyStore {
   readonly suffer: (fault: Exclude<Fault, 'kill'> | 'none') => void
 }
 
+export interface ControlledZones {
+  readonly network: Pick<ZoneNetwork, 'zones' | 'isolate' | 'isIsolated' | 'heal'>
+  /** The URL of each zone's dashboard. */
+  readonly dashboards: readonly string[]
+}
+
 export interface ControlledCluster {
+  readonly geo?: ControlledZones | undefined
   readonly stores: readonly FaultyStore[]
   readonly connect: () => Connection
 }
@@ -40,14 +48,18 @@ export class PlaygroundControl implements Playground {
 
   async state(): Promise<PlaygroundState> {
     const stores = (this.cluster?.stores ?? []).map(store => ({ storeId: store.storeId, fault: this.#faultOf(store) }))
-    return { faults: this.faults, stores, scene: this.scene, notes: this.#notes }
+    const geo = this.cluster?.geo
+    const zones = geo?.network.zones
+      .map((name, at) => ({ id: at + 1, name, isCutOff: geo.network.isIsolated(name), dashboard: geo.dashboards[at]! }))
+    return { faults: this.faults, stores, ...(zones && { zones }), scene: this.scene, notes: this.#notes }
   }
 
   async act({ action, id }: Action): Promise<void> {
     const { cluster } = this
     if (cluster === undefined) throw new Error('the playground is starting or stopping')
     const atMs = Date.now()
-    const text = action === 'split' || action === 'scatter' ? await onRegion(cluster, action, id) : await this.#onStore(cluster, action, id)
+    const text = action === 'split' || action === 'scatter' ? await onRegion(cluster, action, id)
+      : action === 'cut-zone' || action === 'heal-zone' ? onZone(cluster, action, id) : await this.#onStore(cluster, action, id)
     this.#notes = [...this.#notes, { atMs, text }].slice(-notesMax)
   }
 
@@ -80,6 +92,22 @@ export class PlaygroundControl implements Playground {
     this.#suffered.delete(store.storeId)
     return words[fault][1]
   }
+}
+
+function onZone({ geo }: ControlledCluster, action: 'cut-zone' | 'heal-zone', id: number): string {
+  if (geo === undefined) throw new Error('this playground has no network of zones: start it with --geo')
+  const { network, network: { zones } } = geo
+  const [zone, cutOff] = [zones[id - 1], zones.find(one => network.isIsolated(one))]
+  if (zone === undefined) throw new Error(`the zones of this playground are ${zones.map((one, at) => `${at + 1} (${one})`).join(', ')}`)
+  if (action === 'heal-zone') {
+    if (zone !== cutOff) throw new Error(`zone ${zone} is not cut off`)
+    network.heal()
+    return `zone ${zone} is reconnected`
+  }
+  // Of three zones, cutting off a second would also cut off the third.
+  if (cutOff !== undefined) throw new Error(`zone ${cutOff} is cut off already: reconnect it first`)
+  network.isolate(zone)
+  return `zone ${zone} is cut off`
 }
 
 async function onRegion({ connect }: ControlledCluster, action: 'split' | 'scatter', id: number): Promise<string> {

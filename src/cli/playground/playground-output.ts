@@ -1,5 +1,6 @@
 import { relative } from 'node:path'
 import { shellWord } from '../../common/shell.js'
+import { farRttMs, nearRttMs, threeZones } from '../../verify/zones/three-zones.js'
 import { printJson, printLine } from '../output.js'
 import type { Child } from './playground-processes.js'
 import type { PlaygroundTidbOptions, TidbRow } from './playground-tidb.js'
@@ -11,6 +12,7 @@ export interface PlaygroundOptions extends PlaygroundTidbOptions {
   readonly stores: number
   readonly pd: number
   readonly demo?: true
+  readonly geo?: true
   readonly tls?: true
   readonly set?: readonly string[]
 }
@@ -25,6 +27,8 @@ export interface NodeRow {
   readonly pid: number
   readonly storeId?: number
   readonly dataDir?: string
+  /** Only with `--geo`. */
+  readonly zone?: string
 }
 
 export interface Running {
@@ -36,7 +40,7 @@ interface Outcome {
   readonly startedAtMs: number
   readonly problem: string | undefined
   /** Shell command that adds a store. An in-memory playground has none, because its secret is in no file. */
-  readonly addStore?: string
+  readonly addStore?: string | undefined
   readonly tidb: TidbRow | undefined
   readonly tls: PlaygroundTls | undefined
 }
@@ -46,20 +50,24 @@ export function announce(options: PlaygroundOptions, running: Running, { started
   const scheme = tls === undefined ? 'http' : 'https'
   const dashboard = `${scheme}://${running.pd[0]?.statusAddress}/`
   const dataDir = options.inMemory ? null : options.dataDir
+  const zones = options.geo && threeZones.map((name, at) =>
+    ({ name, pd: running.pd[at]!.address, dashboard: `${scheme}://${running.pd[at]!.statusAddress}/` }))
+  const extraGrpc = running.pd.map(one => one.grpcAddress).filter(address => address !== '')
   if (options.json) {
     printJson({
       ready: problem === undefined, ...(problem !== undefined && { problem }), tookMs, pid: process.pid, dashboard, dataDir, ...running,
-      endpoints: running.pd.map(one => one.address), gateway: { pd: running.pd.map(one => one.grpcAddress) },
+      endpoints: running.pd.map(one => one.address), gateway: { pd: extraGrpc }, ...(zones && { zones }),
       pids: [...running.pd, ...running.stores, ...tidb === undefined ? [] : [tidb]].map(one => one.pid), ...(tidb && { tidb }),
       ...(tls && { tls: { admin: tls.admin, writer: tls.writer, reader: tls.reader } }),
     })
     return
   }
-  const pdFlag = running.pd[0]?.address === `127.0.0.1:${defaultPdPort}` ? '' : ` --pd ${running.pd.map(one => one.address).join(',')}`
+  const pdFlag = running.pd[0]?.address === `127.0.0.1:${defaultPdPort}` ? ''
+    : ` --pd ${zones?.[0]?.pd ?? running.pd.map(one => one.address).join(',')}`
   const width = Math.max(...[...running.pd, ...running.stores].map(one => one.address.length))
-  const row = (who: string, one: Pick<TidbRow, 'address' | 'statusAddress' | 'pid'> & { readonly name: string }): string =>
+  const row = (who: string, one: Pick<TidbRow, 'address' | 'statusAddress' | 'pid'> & Pick<NodeRow, 'name' | 'zone'>): string =>
     [`  ${who.padEnd(10)} ${one.address.padEnd(width)}`, `pid ${String(one.pid).padEnd(7)}`, `${scheme}://${one.statusAddress}/`,
-      ...(dataDir === null ? [] : [one.name])].join('   ')
+      ...(dataDir === null ? [] : [one.name]), ...(one.zone === undefined ? [] : [`zone ${one.zone}`])].join('   ')
   const stores = [...running.stores].sort((left, right) => (left.storeId ?? 0) - (right.storeId ?? 0))
   const victim = stores[stores.length - 1]
   printLine([
@@ -69,15 +77,17 @@ export function announce(options: PlaygroundOptions, running: Running, { started
     ...stores.map(one => row(`store ${one.storeId}`, one)),
     ...tidb === undefined ? [] : [row('TiDB', { ...tidb, name: 'tidb' })], '',
     `  dashboard  ${dashboard}`,
-    `  for TiKV's clients, PD is at ${running.pd.map(one => one.address).join(',')}`
-      + ` (with API V2 and karst's keyspaces: ${running.pd.map(one => one.grpcAddress).join(',')})`,
+    ...zones ? [] : [`  for TiKV's clients, PD is at ${running.pd.map(one => one.address).join(',')}`
+      + ` (with API V2 and karst's keyspaces: ${extraGrpc.join(',')})`],
     dataDir === null ? '  data       in memory, lost on exit'
       : `  data       ${dataDir} (one directory per node, logs in ${dataDir}/logs)`, '',
     ...tls === undefined ? [] : certificateLines(tls),
+    ...zones ? zoneLines(zones) : [],
     'Try it, in another shell:', '',
     ...tls === undefined ? [] : tlsCommands(tls, dashboard),
     ...tidb === undefined ? [] : [`  ${tidb.mysql}`],
     `  ${karst()} kv put hello world${pdFlag}`, `  ${karst()} kv get hello${pdFlag}`, `  ${karst()} ctl region${pdFlag}`,
+    ...zones ? [`  ${karst()} kv get hello --pd ${zones[2]?.pd}   # from zone c`] : [],
     `  ${karst()} top${dashboard.endsWith(`:${defaultPdPort + 1}/`) ? '' : ` --status-addr ${running.pd[0]?.statusAddress}`}`,
     ...(dataDir === null || running.stores.length < 3 ? []
       : [`  kill -9 ${victim?.pid}   # kills store ${victim?.storeId}; the others keep serving`]), '',
@@ -85,6 +95,12 @@ export function announce(options: PlaygroundOptions, running: Running, { started
     'Ctrl-C stops the playground.',
   ].join('\n'))
 }
+
+const zoneLines = (zones: readonly { readonly name: string; readonly pd: string }[]): readonly string[] => [
+  `Zones a and b are ${nearRttMs} ms apart, and c is ${farRttMs} ms from both. The dashboard can cut a zone off.`,
+  'A program is in the zone of the first address that it connects to, with karst\'s client or with TiKV\'s:', '',
+  ...zones.map(({ name, pd }) => `  zone ${name}     --pd ${pd}`), '',
+]
 
 const certificateLines = ({ folder, browserPassword }: PlaygroundTls): readonly string[] => [
   `  TLS        ${folder}: ca.pem, and NAME.pem with NAME-key.pem for admin, writer (read-write) and reader (read-only)`,

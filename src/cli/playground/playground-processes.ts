@@ -8,8 +8,10 @@ import { programPath } from '#package'
 import type { Playground } from '../../dashboard/api.js'
 import { createClusterSecretFile } from '../../server/network/cluster-secret.js'
 import { loopbackPorts } from '../../server/network/loopback-ports.js'
+import type { ZoneNetwork } from '../../verify/zones/zone-network.js'
 import { CommandError } from '../output.js'
 import type { FaultyStore } from './playground-control.js'
+import { zoneAt } from './playground-geo.js'
 import { answerQuestions, tell } from './playground-link.js'
 
 /** Whether a `key=value` setting belongs to PD rather than to the stores. */
@@ -36,6 +38,8 @@ export interface PlaygroundPlan {
   readonly set: readonly string[]
   /** Whether to label the stores with three zones. */
   readonly hasZones: boolean
+  /** With `--geo`: the relays that the nodes advertise. */
+  readonly network?: ZoneNetwork | undefined
   /** TLS keys for every node. */
   readonly security: Readonly<Record<string, string>>
 }
@@ -45,6 +49,7 @@ interface ChildPlan {
   readonly name: string
   /** Excludes the flags that only work under a playground parent. */
   readonly args: readonly string[]
+  readonly site?: { readonly network: ZoneNetwork; readonly zone: string }
 }
 
 /** One process of the playground. */
@@ -64,6 +69,7 @@ export class Child {
     const args = [...plan.args, '--json', '--stop-with-stdin', '--in-playground', '--log-file', join(logDir, `${plan.name}.log`)]
     // Use a separate process group, so that Ctrl-C reaches only the playground, which then stops the nodes in order.
     this.#process = spawn(process.execPath, [programPath, ...args], { stdio: ['pipe', 'pipe', 'pipe', 'ipc'], detached: true })
+    if (this.#process.pid !== undefined) plan.site?.network.place(this.#process.pid, plan.site.zone)
     this.#process.stdin?.on('error', () => { /* The child has exited, which `gone` reports. */ })
     createInterface({ input: this.#process.stderr! }).on('line', line => {
       this.#errors.push(line)
@@ -137,7 +143,7 @@ export function extraStoreArgs(plan: PlaygroundPlan, pdAddresses: readonly strin
 }
 
 const zoneLabels = (plan: PlaygroundPlan, at: number): readonly string[] =>
-  plan.hasZones ? ['--labels', `zone=${'abc'[at % 3]},host=host-${at + 1}`] : []
+  plan.hasZones ? ['--labels', `zone=${zoneAt(at)},host=host-${at + 1}`] : []
 const setFlags = (plan: PlaygroundPlan, isWanted: (text: string) => boolean): readonly string[] =>
   [...Object.entries(plan.security).map(entry => entry.join('=')), ...plan.set.filter(isWanted)].flatMap(one => ['--set', one])
 const storeSets = (plan: PlaygroundPlan): readonly string[] => setFlags(plan, one => !isOfPd(one))
@@ -159,6 +165,8 @@ export async function spawnPlayground(plan: PlaygroundPlan): Promise<{ readonly 
   const [clients = [], pages = [], peers = [], addresses = [], statuses = [], pdGrpcPorts = [], grpcPorts = [], standards = []] =
     groups.map(({ length }) => ports.splice(0, length))
   const local = (port: number | undefined): string => `127.0.0.1:${port}`
+  // The extra gRPC servers cannot advertise a relay, so their clients would bypass the zones' network.
+  const extraGrpc = (port: number | undefined): readonly string[] => plan.network === undefined ? ['--grpc-addr', local(port)] : []
   const logDir = join(plan.dataDir, 'logs')
   mkdirSync(logDir, { recursive: true })
   const secret = secretFileOf(plan.dataDir)
@@ -166,17 +174,27 @@ export async function spawnPlayground(plan: PlaygroundPlan): Promise<{ readonly 
   const cluster = peers.map((port, at) => `pd-${at + 1}=http://${local(port)}`).join(',')
   const pd = clients.map((port, at): ChildPlan => ({
     kind: 'pd', name: `pd-${at + 1}`, args: ['pd', '--name', `pd-${at + 1}`, '--client-urls', `http://${local(port)}`,
-      '--peer-urls', `http://${local(peers[at])}`, '--status-addr', local(pages[at]), '--grpc-addr', local(pdGrpcPorts[at]),
+      '--peer-urls', `http://${local(peers[at])}`, '--status-addr', local(pages[at]), ...extraGrpc(pdGrpcPorts[at]),
       '--initial-cluster', cluster,
       '--data-dir', join(plan.dataDir, `pd-${at + 1}`), '--cluster-secret-file', secret,
       ...setFlags(plan, isOfPd)],
   }))
   const stores = addresses.map((port, at): ChildPlan => ({
     kind: 'store', name: `store-${at + 1}`, args: ['store', '--addr', local(port), '--status-addr', local(statuses[at]),
-      '--grpc-addr', local(grpcPorts[at]), '--standard-grpc-addr', local(standards[at]),
+      ...extraGrpc(grpcPorts[at]), '--standard-grpc-addr', local(standards[at]),
       '--pd', clients.map(local).join(','), '--data-dir', join(plan.dataDir, `store-${at + 1}`),
       '--cluster-secret-file', secret, '--set', `pd.register-after=${at}`, '--set', `pd.serve-after=${plan.stores}`,
       ...zoneLabels(plan, at), ...storeSets(plan)],
   }))
-  return { pd: pd.map(one => new Child(one, logDir)), stores: stores.map(one => new Child(one, logDir)) }
+  const [pdPlans, storePlans] = [await inZones(pd, plan.network), await inZones(stores, plan.network)]
+  return { pd: pdPlans.map(one => new Child(one, logDir)), stores: storePlans.map(one => new Child(one, logDir)) }
+}
+
+async function inZones(plans: readonly ChildPlan[], network: ZoneNetwork | undefined): Promise<readonly ChildPlan[]> {
+  if (network === undefined) return plans
+  const placed: ChildPlan[] = []
+  for (const [at, plan] of plans.entries()) {
+    placed.push({ ...plan, args: await network.enclose(zoneAt(at), plan.args), site: { network, zone: zoneAt(at) } })
+  }
+  return placed
 }

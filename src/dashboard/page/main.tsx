@@ -16,14 +16,15 @@ import { Search } from './search.js'
 import { Summary } from './summary.js'
 import { Locks, Operators, Slowest, Stores } from './tables.js'
 import { Topology } from './topology.js'
+import { CutZones, Zones, zonesOf } from './zones.js'
 
 const themeItem = 'karst-theme'
 const unauthorized = 401
 /** On top of `refreshMs`, so that the answer that PD keeps has expired. */
 const slackMs = 500
 const sections = {
-  health: 'Health', heat: 'Heat', topology: 'Nodes', search: 'Find', latency: 'Requests', stores: 'Stores', operators: 'Operators',
-  locks: 'Locks',
+  health: 'Health', heat: 'Heat', topology: 'Nodes', zones: 'Zones', search: 'Find', latency: 'Requests', stores: 'Stores',
+  operators: 'Operators', locks: 'Locks',
 }
 const periods = [[300, '5 min'], [900, '15 min'], [3_600, '1 h']] as const
 
@@ -77,7 +78,8 @@ function Panels({ isStale, ...shown }: Pick<Page, 'overview' | 'isDark' | 'secon
   return (
     <PageContext.Provider value={{ ...shown, playground: playground ?? null, explain, act }}>
       {role !== undefined ? <NodePage key={path} role={role as 'store' | 'pd'} name={name} /> : <>
-        <Summary /><Heat /><Hottest /><Topology /><Events /><Search /><Regions /><Charts /><Stores /><Operators /><Locks /><Slowest />
+        <Summary /><Heat /><Hottest /><Topology /><Events /><Zones /><Search /><Regions />
+        <Charts /><Stores /><Operators /><Locks /><Slowest />
       </>}
       {subject && !isStale && <Explanation key={route.query.get('explain')} {...subject} />}
       {acted.refusal !== '' &&
@@ -101,6 +103,7 @@ const NoData = ({ reason, last }: { readonly reason: string; readonly last: Over
     <h2>No current data</h2>
     <p>{reason}.</p>
     {last && <p>At {clockText(last.atMs)}, when PD last responded, the state was: {verdictOf(last)}. The page keeps trying.</p>}
+    <CutZones />
   </section>
 )
 
@@ -121,6 +124,7 @@ function App() {
     <header class="top">
       <h1><img src={urlOf('icon.svg')} alt="" />karst</h1>
       <nav aria-label="Panels">{overview && Object.entries(sections).map(([id, name]) =>
+        (id !== 'zones' || zonesOf(overview).length > 1) &&
         <a href={route.href(id)} onClick={() => document.getElementById(id)?.scrollIntoView()}>{name}</a>)}</nav>
       <div class="tools">
         {overview && <span class="muted">cluster {overview.clusterId}</span>}

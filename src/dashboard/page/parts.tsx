@@ -111,7 +111,7 @@ export const Figure = ({ name, value, note, tone }: FigureProps) =>
 
 const tones = {
   good: ['up', 'done', 'leader', 'available'], plain: ['voter', 'running', 'follower'],
-  bad: ['no answer', 'disconnected', 'down', 'disk full', 'unavailable', 'missing'],
+  bad: ['no answer', 'disconnected', 'down', 'disk full', 'unavailable', 'missing', 'cut off'],
 }
 export const toneOf = (word: string): string => Object.entries(tones).find(([, words]) => words.includes(word))?.[0] ?? 'warn'
 export const Badge = ({ word }: { readonly word: string }) => <span class={`badge ${toneOf(word)}`}>{word}</span>

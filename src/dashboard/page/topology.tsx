@@ -67,5 +67,5 @@ export function ActionButton({ action, id, text }: Action & { readonly text: str
     setBusy(true)
     void act({ action, id }).then(() => { setBusy(false) })
   }
-  return <button class={action === 'heal' ? 'primary' : ''} aria-disabled={isBusy} onClick={onClick}>{text}</button>
+  return <button class={action.startsWith('heal') ? 'primary' : ''} aria-disabled={isBusy} onClick={onClick}>{text}</button>
 }

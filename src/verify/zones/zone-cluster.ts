@@ -3,11 +3,10 @@ import type { PdClient } from '../../pd/api.js'
 import { openConnection } from '../../server/connection.js'
 import type { Connection, ConnectionOptions } from '../../server/connection.js'
 import { noLog } from '../../server/process/logging.js'
-import type { RegionRoute } from '../../wire/messages.js'
 import { ProcessCluster } from '../process-cluster.js'
 import type { NodeProcess, ProcessClusterOptions } from '../process-cluster.js'
-import { patienceMs, waitFor } from '../waiting.js'
-import { threeZones, twoCitiesNetwork, twoCitiesPlacement } from './three-zones.js'
+import { patienceMs } from '../waiting.js'
+import { preferZoneA, threeZones, twoCitiesNetwork, untilLedFromZoneA } from './three-zones.js'
 import type { Zone } from './three-zones.js'
 import type { ZoneNetwork } from './zone-network.js'
 
@@ -37,7 +36,7 @@ export class ZoneCluster {
     })
     const cluster = new ZoneCluster(processes, network, stores)
     try {
-      await waitFor('PD accepts the placement rules', patienceMs, () => cluster.pd.setPlacement(twoCitiesPlacement).then(() => true), 200)
+      await preferZoneA(cluster.pd, patienceMs)
       await cluster.settle()
       return cluster
     } catch (error) {
@@ -68,28 +67,8 @@ export class ZoneCluster {
 
   closeClients(): void { for (const connection of this.#clients.splice(0)) connection.close() }
 
-  async pdLeaderZone(): Promise<Zone | undefined> {
-    const name = (await this.pd.getMembers()).find(member => member.isLeader)?.name
-    return threeZones.find(zone => name === this.memberName(zone))
-  }
-
-  async movePdLeader(zone: Zone): Promise<void> {
-    const member = (await this.pd.getMembers()).find(({ name }) => name === this.memberName(zone))
-    if (member === undefined) throw new Error(`the PD member of zone ${zone} has not joined`)
-    await this.pd.transferPdLeader(member.memberId)
-  }
-
   /** Waits until every region has a voter in each zone, and the leaders of PD and of all regions are in a. */
-  async settle(): Promise<void> {
-    await waitFor('all leaders are in zone a', patienceMs, async () => {
-      if (await this.pdLeaderZone() !== 'a') await this.movePdLeader('a')
-      const zones = new Map((await this.pd.getStores()).map(store => [store.storeId, store.labels?.['zone']]))
-      const isPlaced = ({ region: { peers }, leader }: RegionRoute): boolean => leader !== undefined && zones.get(leader.storeId) === 'a'
-        && peers.map(peer => peer.role === 'voter' ? zones.get(peer.storeId) : '').sort().join() === threeZones.join()
-      const routes = await this.pd.scanRegions(new Uint8Array(0), new Uint8Array(0), 0)
-      return (routes.length > 0 && routes.every(isPlaced)) || undefined
-    }, 200)
-  }
+  settle(): Promise<void> { return untilLedFromZoneA(this.pd, this.memberName('a'), patienceMs) }
 
   async close(): Promise<void> {
     this.closeClients()
