@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto'
 import { emptyBytes } from '../../src/common/bytes.js'
 import { farRttMs } from '../../src/verify/zones/three-zones.js'
 import { median } from '../harness/figures.js'
-import type { Outcome } from './rows.js'
+import type { Outcome } from './outcomes.js'
 import { counted, expectValue, megabytesText, sample, secondsText, timed } from './trial.js'
 import type { Trial } from './trial.js'
 

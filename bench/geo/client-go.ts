@@ -7,7 +7,7 @@ import type { Zone } from '../../src/verify/zones/three-zones.js'
 import { BenchError } from '../harness/figures.js'
 import { hasCommand } from '../harness/tools.js'
 import { buildGoProgram } from '../systems/go-load.js'
-import type { ClientReport, Latencies } from './rows.js'
+import type { ClientReport, Latencies } from './outcomes.js'
 import { sample, secondsText, tripsText, WrongDataError } from './trial.js'
 import type { Trial } from './trial.js'
 

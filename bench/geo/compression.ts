@@ -1,7 +1,7 @@
 import { randomInt, randomUUID } from 'node:crypto'
 import { threeZones } from '../../src/verify/zones/three-zones.js'
 import { inParallel } from '../harness/processes.js'
-import type { Outcome } from './rows.js'
+import type { Outcome } from './outcomes.js'
 import { expectValue, megabytesText } from './trial.js'
 import type { Trial } from './trial.js'
 

@@ -4,7 +4,7 @@ import { engineKeyOfText } from '../../src/verify/cluster-access.js'
 import type { Zone } from '../../src/verify/zones/three-zones.js'
 import { median } from '../harness/figures.js'
 import { isServed } from './reads.js'
-import type { Outcome } from './rows.js'
+import type { Outcome } from './outcomes.js'
 import { counted, Counter, expectValue, longRoundTrips, sample, secondsText, tripsText } from './trial.js'
 import type { Leadership, Trial } from './trial.js'
 

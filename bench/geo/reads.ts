@@ -4,7 +4,7 @@ import { KarstError } from '../../src/client/errors.js'
 import { peersOn, storeIdOf } from '../../src/verify/cluster-access.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import { farRttMs } from '../../src/verify/zones/three-zones.js'
-import type { Outcome } from './rows.js'
+import type { Outcome } from './outcomes.js'
 import { Counter, engineKeyOfTxn, expectValue, longRoundTrips, oldKey, sample, secondsText, timed, tripsText } from './trial.js'
 import type { Trial } from './trial.js'
 

@@ -1,7 +1,7 @@
 import { threeZones } from '../../src/verify/zones/three-zones.js'
 import type { Zone } from '../../src/verify/zones/three-zones.js'
 import { staleReader } from './reads.js'
-import type { ClientReport, Latencies } from './rows.js'
+import type { ClientReport, Latencies } from './outcomes.js'
 import { Counter, expectValue, sample } from './trial.js'
 import type { Trial } from './trial.js'
 

@@ -1,9 +1,5 @@
+import type { ClientReport, Outcome } from './outcomes.js'
 import type { Trial } from './trial.js'
-
-export interface Outcome {
-  readonly measured: string
-  readonly isMet: boolean
-}
 
 /** A situation with a required result. It starts on a settled cluster, and need not restore the network. */
 export interface GeoRow {
@@ -12,14 +8,6 @@ export interface GeoRow {
   readonly required: string
   /** Loaded when asked for. */
   readonly run: (trial: Trial) => Promise<Outcome>
-}
-
-/** Latencies of requests from one zone, in ms, by the name of the request. */
-export type Latencies = Readonly<Record<string, readonly number[]>>
-
-export interface ClientReport {
-  readonly byZone: Readonly<Record<string, Latencies>>
-  readonly notes: readonly string[]
 }
 
 /** The round trips of one client. They are reported, and nothing is required of them. */

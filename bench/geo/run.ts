@@ -9,7 +9,8 @@ import { temporaryFolder } from '../harness/processes.js'
 import { asTable, markdownTable } from '../harness/report.js'
 import type { RunContext } from '../harness/run-context.js'
 import { printSection } from '../harness/section.js'
-import type { ClientReport, GeoClient, GeoRow, Outcome } from './rows.js'
+import type { ClientReport, Outcome } from './outcomes.js'
+import type { GeoClient, GeoRow } from './rows.js'
 import { longRoundTrips, Trial } from './trial.js'
 
 export interface GeoResults {

@@ -4,7 +4,7 @@ import type { Connection } from 'mysql2/promise'
 import { cachedTidb } from '#scripts/install/tidb.mjs'
 import { TidbProcess, tidbProgram } from '../../src/server/tidb/tidb-process.js'
 import { shapeTwoCities } from '../../src/verify/zones/three-zones.js'
-import type { ClientReport, Latencies } from './rows.js'
+import type { ClientReport, Latencies } from './outcomes.js'
 import { sample, WrongDataError } from './trial.js'
 import type { Trial } from './trial.js'
 

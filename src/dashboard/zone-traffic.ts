@@ -28,6 +28,8 @@ interface Report {
 /** Enough for all pairs of eight zones. Beyond that the busiest are kept. */
 export const zoneLinksMax = 56
 
+const compare = (left: string, right: string): number => Number(left > right) - Number(left < right)
+
 export class ZoneTraffic {
   #reports = new Map<StoreId, Report>()
   /** Both directions of each pair of zones between which stores have talked. */
@@ -53,7 +55,7 @@ export class ZoneTraffic {
     }
     this.rows = [...pairs.values()].map(([from, to]) => rowOf(from, to, byZone.get(from) ?? [], byZone.get(to) ?? []))
       .sort((left, right) => (right.bytesPerSecond ?? 0) - (left.bytesPerSecond ?? 0)).slice(0, zoneLinksMax)
-      .sort((left, right) => left.from.localeCompare(right.from, 'en') || left.to.localeCompare(right.to, 'en'))
+      .sort((left, right) => compare(left.from, right.from) || compare(left.to, right.to))
   }
 }
 

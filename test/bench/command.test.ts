@@ -34,6 +34,7 @@ t.test('wrong usage is told before anything starts', async t => {
     [/host:port of a PD member/, 'put', '--pd', 'localhost'],
     [/typescript, native/, 'put', '--client', 'java'],
     [/failover cannot be combined with other workloads/, 'failover', 'put'],
+    [/unknown row put; choose from fresh-read/, 'geo', 'put'],
     [/starts its own cluster; remove --pd/, 'startup', '--pd', '127.0.0.1:1'],
     [/unknown option/, 'put', '--fast'],
   ]

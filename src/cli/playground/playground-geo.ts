@@ -8,9 +8,6 @@ import type { PlaygroundOptions } from './playground-output.js'
 /** Its own folder, because its nodes and placement rules do not fit the data of an ordinary playground. */
 export const geoDataDir = './karst-data/geo'
 
-/** PD members and stores are dealt to the zones in turn. */
-export const zoneAt = (index: number): string => threeZones[index % threeZones.length]!
-
 /** Applies the defaults of `--geo`. @throws CommandError if the other options do not fit */
 export function geoOptions(options: PlaygroundOptions, isGiven: (option: keyof PlaygroundOptions) => boolean): PlaygroundOptions {
   if (options.inMemory) throw usageError('--geo needs a process for each node: remove --in-memory')

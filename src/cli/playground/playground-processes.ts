@@ -8,10 +8,10 @@ import { programPath } from '#package'
 import type { Playground } from '../../dashboard/api.js'
 import { createClusterSecretFile } from '../../server/network/cluster-secret.js'
 import { loopbackPorts } from '../../server/network/loopback-ports.js'
+import { threeZones } from '../../verify/zones/three-zones.js'
 import type { ZoneNetwork } from '../../verify/zones/zone-network.js'
 import { CommandError } from '../output.js'
 import type { FaultyStore } from './playground-control.js'
-import { zoneAt } from './playground-geo.js'
 import { answerQuestions, tell } from './playground-link.js'
 
 /** Whether a `key=value` setting belongs to PD rather than to the stores. */
@@ -142,6 +142,8 @@ export function extraStoreArgs(plan: PlaygroundPlan, pdAddresses: readonly strin
     ...zoneLabels(plan, plan.stores), ...storeSets(plan)]
 }
 
+/** PD members and stores are dealt to the zones in turn. */
+const zoneAt = (index: number): string => threeZones[index % threeZones.length]!
 const zoneLabels = (plan: PlaygroundPlan, at: number): readonly string[] =>
   plan.hasZones ? ['--labels', `zone=${zoneAt(at)},host=host-${at + 1}`] : []
 const setFlags = (plan: PlaygroundPlan, isWanted: (text: string) => boolean): readonly string[] =>

@@ -45,7 +45,8 @@ function ZoneCard({ zone }: { readonly zone: string }) {
       <p><b>zone {printable(zone)}</b> <Badge word={own?.isCutOff === true ? 'cut off' : condition} /></p>
       <p class="muted">{serving.length} of {plural(stores.length, 'store')} up, {plural(leaders, 'leader')}</p>
       {own && <div class="actions">
-        <ActionButton id={own.id} action={own.isCutOff ? 'heal-zone' : 'cut-zone'} text={own.isCutOff ? 'Reconnect zone' : 'Cut off zone'} />
+        <ActionButton id={own.id} action={own.isCutOff ? 'heal-zone' : 'cut-zone'}
+          text={own.isCutOff ? 'Reconnect zone' : 'Cut off zone'} />
       </div>}
     </div>
   )
