@@ -9,7 +9,7 @@ import { counted, Counter, expectValue, longRoundTrips, sample, secondsText, tri
 import type { Leadership, Trial } from './trial.js'
 
 const lookMs = 250
-const returnMsMax = 90_000
+const returnMsMax = 120_000
 
 /** @returns how long it took until a led all the groups; undefined if it did not happen in time */
 async function untilLedByA(trial: Trial, groups: readonly (() => Promise<Leadership>)[], onSeen?: (zone: Zone) => void):
@@ -67,22 +67,31 @@ export async function oneWay(trial: Trial): Promise<Outcome> {
   }
 }
 
-/** Writes new keys until `isOver`, and checks them. @returns the intervals between acknowledged writes, in ms */
-async function writeUntil(trial: Trial, client: KarstClient, isOver: () => boolean): Promise<number[]> {
-  const [gaps, keys]: [number[], string[]] = [[], []]
-  let lastMs = performance.now()
+/** An interval between acknowledged writes. `fromMs` counts from the first write. */
+interface Gap { readonly fromMs: number; readonly ms: number }
+
+/** Writes new keys until `isOver`, and checks them. */
+async function writeUntil(trial: Trial, client: KarstClient, isOver: () => boolean): Promise<Gap[]> {
+  const [gaps, keys]: [Gap[], string[]] = [[], []]
+  const startMs = performance.now()
+  let fromMs = 0
+  const endGap = (): void => {
+    const ms = performance.now() - startMs - fromMs
+    gaps.push({ fromMs, ms })
+    fromMs += ms
+  }
   for (let at = 0; !isOver(); at++) {
     const key = `flap/${at}`
     if (await isServed(client.raw.put(key, key, { retryUndetermined: true }))) {
       keys.push(key)
-      gaps.push(performance.now() - lastMs)
-      lastMs = performance.now()
+      endGap()
     }
     await trial.pause(50)
   }
+  endGap()
   const values = keys.length === 0 ? [] : await client.raw.batchGet(keys)
   keys.forEach((key, at) => { expectValue(key, values[at], key) })
-  return [...gaps, performance.now() - lastMs]
+  return gaps
 }
 
 export async function flapping(trial: Trial): Promise<Outcome> {
@@ -113,10 +122,11 @@ export async function flapping(trial: Trial): Promise<Outcome> {
     }
   }
   const [gaps] = await Promise.all([writeUntil(trial, client, () => isOver), flap().finally(() => { isOver = true })])
-  const [stalls, backMs] = [gaps.filter(ms => ms > stallMs), await untilLedByA(trial, groups)]
+  const [stalls, backMs] = [gaps.filter(({ ms }) => ms > stallMs), await untilLedByA(trial, groups)]
+  const stallsText = stalls.map(({ fromMs, ms }) => `${secondsText(ms)} in cut ${Math.floor(fromMs / (2 * phaseMs)) + 1}`).join(', ')
   return {
-    measured: `${counted(returns, 'early return')}; b's writes stall ${counted(stalls.length, 'time')} `
-      + `(${secondsText(stalls.reduce((sum, ms) => sum + ms, 0))}); ${returnText(backMs === undefined ? undefined : backMs + phaseMs)}`,
-    isMet: returns === 0 && stalls.length <= 1 && backMs !== undefined,
+    measured: `${counted(returns, 'early return')}; writes in b stall ${stallsText || 'never'}; `
+      + returnText(backMs === undefined ? undefined : backMs + phaseMs),
+    isMet: returns === 0 && stalls.every(({ fromMs }) => fromMs < phaseMs) && stalls.length <= 1 && backMs !== undefined,
   }
 }

@@ -8,6 +8,8 @@ import type { PlaygroundOptions } from './playground-output.js'
 /** Its own folder, because its nodes and placement rules do not fit the data of an ordinary playground. */
 export const geoDataDir = './karst-data/geo'
 
+const memberInA = 'pd-1'
+
 /** Applies the defaults of `--geo`. @throws CommandError if the other options do not fit */
 export function geoOptions(options: PlaygroundOptions, isGiven: (option: keyof PlaygroundOptions) => boolean): PlaygroundOptions {
   if (options.inMemory) throw usageError('--geo needs a process for each node: remove --in-memory')
@@ -22,6 +24,6 @@ export function geoOptions(options: PlaygroundOptions, isGiven: (option: keyof P
 export async function placeInZones(pd: PdClient, timeoutMs: number): Promise<void> {
   const rules = (JSON.parse(await pd.getPlacement()) as readonly BundleJson[]).flatMap(bundle => bundle.rules)
   if (rules.some(rule => rule.id !== 'default')) return
-  await preferZoneA(pd, timeoutMs)
-  await untilLedFromZoneA(pd, 'pd-1', timeoutMs)
+  await preferZoneA(pd, memberInA, timeoutMs)
+  await untilLedFromZoneA(pd, memberInA, timeoutMs)
 }

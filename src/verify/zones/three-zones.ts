@@ -34,9 +34,15 @@ const twoCitiesPlacement = JSON.stringify([
 
 const lookMs = 200
 
-/** Sets the placement rules. A new cluster refuses them until PD has enabled its features. */
-export async function preferZoneA(pd: PdClient, timeoutMs: number): Promise<void> {
-  await waitFor('PD accepts the placement rules', timeoutMs, () => pd.setPlacement(twoCitiesPlacement).then(() => true), lookMs)
+/** Sets the priority of zone a's PD member, and the placement rules. A new cluster refuses both until PD has enabled its features. */
+export async function preferZoneA(pd: PdClient, member: string, timeoutMs: number): Promise<void> {
+  await waitFor('PD accepts the leader priority and the placement rules', timeoutMs, async () => {
+    const preferred = (await pd.getMembers()).find(({ name }) => name === member)
+    if (preferred === undefined) return undefined
+    await pd.setLeaderPriority(preferred.memberId, 1)
+    await pd.setPlacement(twoCitiesPlacement)
+    return true
+  }, lookMs)
 }
 
 /** Makes `member` PD's leader, and waits until every region has a voter in each zone and its leader in a. */

@@ -10,7 +10,7 @@ import { preferZoneA, threeZones, twoCitiesNetwork, untilLedFromZoneA } from './
 import type { Zone } from './three-zones.js'
 import type { ZoneNetwork } from './zone-network.js'
 
-export interface ZoneClusterOptions extends Pick<ProcessClusterOptions, 'folder' | 'flags' | 'pdFlags' | 'environment' | 'program'> {
+export interface ZoneClusterOptions extends Pick<ProcessClusterOptions, 'folder' | 'flags' | 'pdFlags' | 'environment'> {
   /** The zone of each store. Default: one store in each zone. */
   readonly stores?: readonly Zone[]
 }
@@ -36,7 +36,7 @@ export class ZoneCluster {
     })
     const cluster = new ZoneCluster(processes, network, stores)
     try {
-      await preferZoneA(cluster.pd, patienceMs)
+      await preferZoneA(cluster.pd, cluster.memberName('a'), patienceMs)
       await cluster.settle()
       return cluster
     } catch (error) {
