@@ -6,6 +6,7 @@ import { AbortWatch } from '../transport/abort-watch.js'
 import type { RpcChannel } from '../transport/api.js'
 import { toLabels, toReadFrom, toTimeoutMs } from './arguments.js'
 import type { ReadFrom } from './arguments.js'
+import type { OpenTunnel } from './detour.js'
 import { destroyRange } from './destroy-range.js'
 import type { EngineRange } from './destroy-range.js'
 import { ClosedError, InvalidArgumentError } from './errors.js'
@@ -40,6 +41,10 @@ export interface ClientParts {
   /** Closed with the client. */
   readonly pd: PdClient
   readonly openChannel: (address: string) => RpcChannel
+  /** Lets the client reach a store through another one. Default: it does not. */
+  readonly openTunnel?: OpenTunnel
+  /** For the simulator: stores obtain timestamps even where that saves no time. */
+  readonly prefersStoreTimestamps?: boolean
   /** The AbortWatch that the client's channels use. Default: a new one. */
   readonly aborts?: AbortWatch
   /** Called once, as the last step of `close`, to release resources that were opened for this client. */
@@ -63,7 +68,7 @@ export class KarstClient {
   #isClosed = false
 
   constructor(parts: ClientParts, options: ClientOptions = {}) {
-    const { env, pd, openChannel } = parts
+    const { env, pd, openChannel, openTunnel, prefersStoreTimestamps } = parts
     const { keyspace = 0, timeoutMs = defaultTimeoutMs, readFrom } = options
     const labels = toLabels(options.labels ?? {})
     if (!Number.isInteger(keyspace) || keyspace < 0 || keyspace > keyspaceMax) {
@@ -76,11 +81,12 @@ export class KarstClient {
     this.pd = pdUntil(pd, isClosed)
     this.#onClose = parts.onClose
     const aborts = parts.aborts ?? new AbortWatch()
-    const { pool, router } = openRouter({ env, pd, openChannel, aborts, labels })
+    const { pool, router } = openRouter({ env, pd, openChannel, openTunnel, aborts, labels })
     this.#pool = pool
     this.#router = router.until(isClosed)
     this.raw = new RawClient(this.#router, keyspace, wholeMs)
-    this.#txn = new TxnClient({ env, router, pd, aborts }, { keyspace, timeoutMs: wholeMs, readFrom: toReadFrom(readFrom, labels), labels })
+    this.#txn = new TxnClient({ env, router, pd, aborts, prefersStoreTimestamps },
+      { keyspace, timeoutMs: wholeMs, readFrom: toReadFrom(readFrom, labels), labels })
   }
 
   /** Starts a transaction. End it with `commit` or `rollback`. Transactional keys are separate from the keys of `raw`. */
@@ -126,8 +132,12 @@ export class KarstClient {
     return destroyRange(this.#router, this.pd, range, toTimeoutMs(timeoutMs))
   }
 
-  /** The client's retry statistics, by Prometheus series name. `clientMetrics` formats them as a metrics page. */
-  metrics(): Readonly<Record<string, number>> { return this.#router.retries.metrics() }
+  /** The client's statistics of retries and routing, by Prometheus series name. `clientMetrics` formats them as a metrics page. */
+  metrics(): Readonly<Record<string, number>> {
+    const forwarded = this.#pd.path?.forwardedRequests ?? 0
+    const { retries, counts } = this.#router
+    return { ...retries.metrics(), ...counts.metrics(), ...forwarded > 0 && { 'client_forwarded_requests_total{to="pd"}': forwarded } }
+  }
 
   /** Fetches the store addresses from PD ahead of the first request. Rejects with ClosedError or the errors of PdClient. */
   warmUp(): Promise<void> { return this.#isClosed ? Promise.reject(new ClosedError()) : this.#pool.refresh() }

@@ -7,7 +7,7 @@ import type { RegionId, StoreId, Ts } from '../common/ids.js'
 import type { Region } from '../common/region.js'
 import { tsZero } from '../common/ts-codec.js'
 import { PdRefusedError, PdUnavailableError } from '../pd/api.js'
-import type { GcBarrierWish, PdClient, StoreBearer } from '../pd/api.js'
+import type { GcBarrierWish, PdClient, PdPath, StoreBearer } from '../pd/api.js'
 import type {
   ClusterHealth, GcStatus, LedRegions, Member, Operator, PlacementReport, RegionBeat, RegionRoute, Requests, Responses, RouteAnswer,
   PdPosition, RpcName, StoreMeta, StoreStats,
@@ -64,6 +64,7 @@ class RemotePdClient implements PdClient {
   }
 
   get clusterId(): bigint { return this.#leader.clusterId }
+  get path(): PdPath { return this.#leader }
   answering(clusterId: bigint): Promise<readonly string[]> { return this.#leader.answering(clusterId) }
   obey(generation: number): void { this.#leader.obey(generation) }
 
@@ -111,8 +112,9 @@ class RemotePdClient implements PdClient {
     address: string, name: N, request: Requests[N], deadlineMs: number,
   ): Promise<Attempt<N>> {
     const timeoutMs = Math.max(1, Math.min(this.#attemptMs, deadlineMs - this.#nowMs))
+    const sentAtMs = this.#nowMs
     const answer = await this.#leader.begin(address).call(name, request, { timeoutMs })
-    this.#leader.end(answer.answered)
+    this.#leader.end(answer.answered, sentAtMs)
     if (!answer.answered) {
       return { kind: 'retry', reason: `${address}: ${answer.failure.kind} ${answer.failure.reason}`, lostLeader: true }
     }

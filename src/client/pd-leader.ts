@@ -1,7 +1,10 @@
 import type { Env, LogFields, Timer } from '../common/env.js'
+import { RoundTrip } from '../common/round-trip.js'
 import { memberRefreshMs } from '../pd/api.js'
 import type { CallResult, RpcChannel } from '../transport/api.js'
-import type { Member, Responses } from '../wire/messages.js'
+import type { Member, Responses, StoreMeta } from '../wire/messages.js'
+import { Detour } from './detour.js'
+import type { OpenTunnel } from './detour.js'
 
 export interface PdLeaderOptions {
   readonly env: Env
@@ -15,6 +18,10 @@ export interface PdLeaderOptions {
   readonly onMembers?: (addresses: readonly string[]) => void
   /** Called once per address. The client closes the channels that it opened. */
   readonly channelFor: (address: string) => RpcChannel
+  /** Lets the client reach the leader through another member. Default: it does not. */
+  readonly openTunnel?: OpenTunnel | undefined
+  /** The channels prove the cluster secret, so all requests may go through a tunnel. */
+  readonly isNode?: boolean
   /** The timeout of one attempt. Default 3 s. */
   readonly attemptMs?: number
   /**
@@ -39,6 +46,8 @@ const searchGraceMs = 20
 /** If requests are pending and the leader has not responded for this long, the other members are asked who leads. */
 const silentMsMax = 500
 const silentAgainMs = 200
+/** The first requests of a process are slow for other reasons than distance. */
+const samplesMin = 3
 /** A recurring warning is logged at most this often. */
 const warnAgainMs = 30_000
 
@@ -50,6 +59,10 @@ export class PdLeader {
   readonly #env: Env
   readonly #options: PdLeaderOptions
   readonly #channels = new Map<string, RpcChannel>()
+  readonly #detours = new Map<string, Detour>()
+  readonly #roundTrip = new RoundTrip()
+  #samples = 0
+  forwardedRequests = 0
   #addresses: readonly string[]
   #leader: string | undefined
   /** Accepted again only if it names itself, because the others keep naming a dead leader until they elect a new one. */
@@ -84,15 +97,33 @@ export class PdLeader {
   get address(): string | undefined { return this.#leader }
   get #nowMs(): number { return this.#env.clock.monotonicMs() }
 
+  get roundTripMs(): number | undefined { return this.#samples < samplesMin ? undefined : this.#roundTrip.ms }
+
   get whyNone(): string {
     if (this.#authFailure !== undefined) return this.#authFailure
     return this.#answering.size === 0 ? 'no PD member answers' : `${[...this.#answering].join(', ')} answers, but no member of PD leads`
   }
 
-  #channel(address: string): RpcChannel {
+  #channel(address: string): RpcChannel { return this.#detours.get(address)?.channel ?? this.#direct(address) }
+
+  #direct(address: string): RpcChannel {
     let channel = this.#channels.get(address)
     if (channel === undefined) this.#channels.set(address, channel = this.#options.channelFor(address))
     return channel
+  }
+
+  /** Looks for a way through the other members to a leader that they name, but that does not respond to this client. */
+  #goAround(address: string): void {
+    const { openTunnel, isNode } = this.#options
+    if (openTunnel === undefined || this.#isClosed) return
+    const direct = this.#direct(address)
+    const detour = this.#detours.get(address) ?? new Detour({
+      env: this.#env, direct, openTunnel, isNode, vias: () => this.#addresses.filter(other => other !== address),
+      // All requests to PD are safe to repeat.
+      onFound: () => { direct.breakOff?.('it responds through another member') }, onRequest: () => { this.forwardedRequests++ },
+    })
+    this.#detours.set(address, detour)
+    detour.search()
   }
 
   /** Call it before each request to the leader, and `end` afterwards. */
@@ -102,9 +133,16 @@ export class PdLeader {
     return this.#channel(address)
   }
 
-  end(isAnswered: boolean): void {
+  end(isAnswered: boolean, sentAtMs: number): void {
     this.#requestsOpen--
-    if (isAnswered) this.#requestsAnswered++
+    if (!isAnswered) return
+    this.#requestsAnswered++
+    this.#sample(sentAtMs)
+  }
+
+  #sample(sentAtMs: number): void {
+    this.#samples++
+    this.#roundTrip.observe(sentAtMs, this.#nowMs)
   }
 
   /** A paused or partitioned leader keeps its connections open, so pending requests are failed as soon as another member leads. */
@@ -119,6 +157,7 @@ export class PdLeader {
       for (const address of this.#addresses) {
         this.#ask(address, named => {
           if (named === address && named !== silent && this.#leader === silent) this.#channel(silent).breakOff?.('another member leads')
+          if (named === silent && address !== silent && answered === this.#requestsAnswered) this.#goAround(silent)
         })
       }
     }, true)
@@ -130,7 +169,9 @@ export class PdLeader {
       this.#refreshLater()
       const leader = this.#leader
       if (leader === undefined) return void this.find()
+      const sentAtMs = this.#nowMs
       this.#ask(leader, named => {
+        if (named === leader) this.#sample(sentAtMs)
         if (named === leader || this.#isClosed) return
         this.forget(leader)
         void this.find()
@@ -185,6 +226,7 @@ export class PdLeader {
           if (answer.answered) this.#authFailure = undefined
           else if (/cluster secret|TLS/.test(answer.failure.reason)) this.#authFailure = `${address}: ${answer.failure.reason}`
           if (named !== undefined && (named !== this.#failedLeader || named === address)) this.#follow(named)
+          else if (named !== undefined && this.#leader === undefined) this.#goAround(named)
           if (--left === 0) this.#hasSearched = true
           if (this.#leader !== undefined || left === 0) {
             grace?.cancel()
@@ -198,6 +240,8 @@ export class PdLeader {
   #follow(address: string): void {
     if (this.#leader !== undefined || this.#isClosed) return
     this.#leader = address
+    this.#samples = 0
+    this.#roundTrip.reset()
     if (this.#refreshTimer === undefined) this.#refreshLater()
     if (this.#reconnectTimer === undefined) this.#reconnectLater()
     this.#options.onLeaderFound?.(address)
@@ -235,6 +279,8 @@ export class PdLeader {
     for (const [address, channel] of this.#channels) {
       if (this.#addresses.includes(address)) continue
       this.#channels.delete(address)
+      this.#detours.get(address)?.close()
+      this.#detours.delete(address)
       channel.close()
     }
     this.#options.onMembers?.(listed)
@@ -256,6 +302,14 @@ export class PdLeader {
     return answers.flat()
   }
 
+  async storesOfAnyMember(): Promise<readonly StoreMeta[] | undefined> {
+    for (const address of await this.answering(this.#clusterId)) {
+      const answer = await this.#channel(address).call('GetStores', { allowsFollower: true }, { timeoutMs: searchMsMax })
+      if (answer.answered && answer.result.ok) return answer.result.value.stores
+    }
+    return undefined
+  }
+
   obey(generation: number): void {
     if (generation <= this.#generation) return
     this.#generation = generation
@@ -268,6 +322,6 @@ export class PdLeader {
     this.#silenceTimer?.cancel()
     this.#refreshTimer?.cancel()
     this.#reconnectTimer?.cancel()
-    for (const channel of this.#channels.values()) channel.close()
+    for (const one of [...this.#detours.values(), ...this.#channels.values()]) one.close()
   }
 }

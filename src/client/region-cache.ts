@@ -18,6 +18,8 @@ export class Route {
   isCurrent = true
   /** The number of consecutive attempts that found no leader. */
   misses = 0
+  /** When its replicas were last fetched to look for a nearer one. */
+  reviewedAtMs = -Infinity
   /** Rotates through the peers while no leader is known. */
   #next = 0
   #nextReplica = 0

@@ -16,6 +16,8 @@ import {
   PermissionDeniedError, RefusedError, TooOldError, UndeterminedError, UnsupportedError,
 } from './errors.js'
 import type { KarstError } from './errors.js'
+import type { Counts } from './counts.js'
+import type { LocalStores } from './local-stores.js'
 import type { RegionCache, Route } from './region-cache.js'
 import { reactTo } from './region-errors.js'
 import type { Reaction } from './region-errors.js'
@@ -29,6 +31,9 @@ import type { StorePool } from './store-pool.js'
  */
 export type CallKind = 'read' | 'write' | 'idempotentWrite'
 
+/** `local` is `nearest` for a timestamp so old that a replica needs neither its leader nor PD. */
+export type ReadSource = ReadFrom | 'local'
+
 export interface CallSettings {
   readonly kind: CallKind
   /** The time limit for the whole call, including region lookups and retries. */
@@ -37,7 +42,7 @@ export interface CallSettings {
   /** For retryable requests: how long to wait for one peer before trying another. Default: 2 s for reads, otherwise no limit. */
   readonly attemptMs?: number
   /** For transactional reads. If a follower cannot serve the read, it goes to the leader. Default `leader`. */
-  readonly readFrom?: ReadFrom | undefined
+  readonly readFrom?: ReadSource | undefined
   readonly priority?: Priority | undefined
 }
 
@@ -56,7 +61,9 @@ export interface CallParts {
   readonly finder: RouteFinder
   readonly pool: StorePool
   readonly aborts: AbortWatch
+  readonly localStores: LocalStores
   readonly retries: RetryPauses
+  readonly counts: Counts
 }
 
 /** A read tries another peer after this long without a response, because the leader may be paused or partitioned. */
@@ -68,9 +75,11 @@ const ofPriority: Readonly<Record<Priority, RequestExtras | undefined>> =
   { normal: undefined, low: { ...noExtras, priority: 'low' }, high: { ...noExtras, priority: 'high' } }
 /** Errors that mean only that this replica cannot serve the read now. They say nothing about the route. */
 const replicaTroubles: ReadonlySet<ServerError['kind']> = new Set<ServerError['kind']>([
-  'ReadIndexNotReady', 'DataIsNotReady', 'ServerIsBusy', 'RegionNotInitialized', 'StaleCommand', 'MaxTimestampNotSynced', 'MismatchPeerId',
+  'ReadIndexNotReady', 'DataIsNotReady', 'ServerIsBusy', 'RegionNotInitialized', 'StaleCommand', 'MaxTimestampNotSynced',
   'DeadlineExceeded',
 ])
+/** A replica that takes this long to fail a read has probably waited for a leader that it cannot reach. */
+const slowReplicaMs = 500
 /** The most consecutive retries without a back-off. More would spin between stores that redirect to each other. */
 const hopsMax = 4
 
@@ -92,7 +101,8 @@ export class RegionCall<N extends RpcName> {
   #isSent = false
   /** Set while the attempt is a replica read, which the peer serves whether or not it leads. */
   #replica: PeerRef | undefined
-  #attempts = 0
+  #replicaAtMs = 0
+  #skipsReplicas = false
   /** An earlier attempt of an idempotent write has an unknown outcome. */
   #mayHaveHappened = false
   #obstacle = 'no response'
@@ -133,7 +143,7 @@ export class RegionCall<N extends RpcName> {
   #approach(route: Route): void {
     const { pool, cache, finder } = this.#parts
     const isSuspect = (storeId: StoreId): boolean => pool.isSuspect(storeId)
-    this.#replica = this.#replicaOf(route, isSuspect)
+    this.#replica = this.#replicaOf(route)
     const peer = this.#replica ?? route.target(isSuspect)
     if (peer === undefined) {
       cache.invalidate(route)
@@ -154,10 +164,21 @@ export class RegionCall<N extends RpcName> {
   }
 
   /** Every second attempt goes to the leader. */
-  #replicaOf(route: Route, isSuspect: (storeId: StoreId) => boolean): PeerRef | undefined {
+  #replicaOf(route: Route): PeerRef | undefined {
     const { readFrom = 'leader' } = this.#settings
-    if (readFrom === 'leader' || this.#attempts++ % 2 === 1) return undefined
-    return readFrom === 'follower' ? route.replica(isSuspect) : route.nearest(isSuspect, storeId => this.#parts.pool.nearness(storeId))
+    if (readFrom === 'leader') return undefined
+    this.#skipsReplicas = !this.#skipsReplicas
+    if (!this.#skipsReplicas) return undefined
+    const { env, pool, finder } = this.#parts
+    const isStale = readFrom === 'local'
+    const isUnfit = (storeId: StoreId): boolean => pool.isUnfit(storeId, isStale)
+    this.#replicaAtMs = env.clock.monotonicMs()
+    if (readFrom === 'follower') return route.replica(isUnfit)
+    const follower = route.nearest(isUnfit, storeId => pool.nearness(storeId))
+    const nearest = follower ?? route.leader
+    if (nearest === undefined || pool.hasNearer(nearest.storeId)) finder.review(route, this.#replicaAtMs, isStale)
+    // A leader that is cut off has no lease, but it still serves old timestamps as a replica.
+    return isStale ? nearest : follower
   }
 
   #load(): void {
@@ -169,7 +190,7 @@ export class RegionCall<N extends RpcName> {
       if (this.#parts.pool.isClosed) return this.#fail(new ClosedError())
       if (error === undefined) this.#wait('pd', 'no region holds the key yet')
       else this.#wait('pd', error instanceof Error ? error.message : 'PD does not answer')
-    })
+    }, this.#settings.readFrom === 'local')
   }
 
   #send(channel: RpcChannel, route: Route, peer: PeerRef): void {
@@ -224,10 +245,14 @@ export class RegionCall<N extends RpcName> {
   }
 
   #onError(error: ServerError, route: Route, peer: PeerRef): void {
-    if (this.#replica !== undefined && replicaTroubles.has(error.kind)) {
-      return this.#hop('readIndex', `${error.kind} at store ${peer.storeId}`)
+    const isReplicaRead = this.#replica !== undefined
+    if (isReplicaRead && this.#isOfReplica(error, route, peer)) return this.#hop('readIndex', `${error.kind} at store ${peer.storeId}`)
+    if (isRegionError(error)) {
+      const reaction = reactTo(error, route, peer, this.#parts, isReplicaRead)
+      // The route was at fault, not the replica.
+      if (isReplicaRead && !route.isCurrent) this.#skipsReplicas = false
+      return this.#react(reaction)
     }
-    if (isRegionError(error)) return this.#react(reactTo(error, route, peer, this.#parts))
     if (error.kind === 'Undetermined') {
       if (this.#settings.kind === 'read' || this.#outlives(error.reason)) this.#wait('undetermined', error.reason)
       return
@@ -237,6 +262,19 @@ export class RegionCall<N extends RpcName> {
     }
     if (error.kind === 'DeadlineExceeded') this.#obstacle = `the deadline expired at store ${peer.storeId}`
     this.#fail(errorOf(error, this.#settings.timeoutMs, this.#obstacle))
+  }
+
+  /** Handles an error that concerns only the replica that was read. @returns false for any other error */
+  #isOfReplica(error: ServerError, route: Route, peer: PeerRef): boolean {
+    const { env, pool, cache, finder } = this.#parts
+    const nowMs = env.clock.monotonicMs()
+    if (error.kind === 'RegionNotFound' || error.kind === 'MismatchPeerId') {
+      if (this.#settings.readFrom === 'local' && cache.doubt(route)) this.#skipsReplicas = false
+      else finder.review(route, nowMs, false)
+      return true
+    }
+    if (error.kind === 'ReadIndexNotReady' && nowMs - this.#replicaAtMs >= slowReplicaMs) pool.doubt(peer.storeId)
+    return replicaTroubles.has(error.kind) || (error.kind === 'NotLeader' && error.leader === undefined && peer !== route.leader)
   }
 
   #react(reaction: Reaction): void {

@@ -30,11 +30,11 @@ type Of<Kind extends RegionError['kind']> = Extract<RegionError, { kind: Kind }>
  * Updates the cache from a region error, and decides how to continue, as client-go does (region_request.go). None of these
  * errors leaves a write's outcome unknown, so all except RaftEntryTooLarge are retried.
  */
-export function reactTo(error: RegionError, route: Route, peer: PeerRef, known: Knowledge): Reaction {
+export function reactTo(error: RegionError, route: Route, peer: PeerRef, known: Knowledge, isReplicaRead = false): Reaction {
   const reason = `${error.kind} at store ${peer.storeId}, region ${route.region.regionId}`
   switch (error.kind) {
     case 'NotLeader': return onNotLeader(error, route, peer, known, reason)
-    case 'EpochNotMatch': return onEpochNotMatch(error, route, peer, known.cache, reason)
+    case 'EpochNotMatch': return onEpochNotMatch(error, route, isReplicaRead ? route.leader : peer, known.cache, reason)
     case 'RegionNotFound':
     case 'MismatchPeerId': return onReplicaGone(route, known, reason)
     // A fresh route may help, whatever the cause.
@@ -97,7 +97,7 @@ function leaderless(route: Route, known: Knowledge, reason: string): Reaction {
 }
 
 function onEpochNotMatch(
-  error: Of<'EpochNotMatch'>, route: Route, peer: PeerRef, cache: RegionCache, reason: string,
+  error: Of<'EpochNotMatch'>, route: Route, leader: PeerRef | undefined, cache: RegionCache, reason: string,
 ): Reaction {
   const theirs = error.currentRegions.find(region => region.regionId === route.region.regionId)
   if (theirs !== undefined && epochIsStale(theirs.epoch, route.region.epoch)) {
@@ -105,7 +105,7 @@ function onEpochNotMatch(
     route.setLeader(undefined)
     return wait('epochBehind', `${reason}: the store is behind`)
   }
-  for (const region of error.currentRegions) cache.insert(region, peerOnStore(region, peer.storeId))
+  for (const region of error.currentRegions) cache.insert(region, leader && peerOnStore(region, leader.storeId))
   // The response did not replace this route, so fetch it from PD.
   if (route.isCurrent) cache.invalidate(route)
   return error.currentRegions.length === 0 ? wait('regionMiss', reason) : hop('regionMiss', reason)

@@ -5,6 +5,7 @@ import { regionContains, sameEpoch } from '../common/region.js'
 import type { Region } from '../common/region.js'
 import { compareBytes } from '../common/bytes.js'
 import type { RegionRoute } from '../wire/messages.js'
+import type { Counts } from './counts.js'
 import { Fifo } from './fifo.js'
 import { Route } from './region-cache.js'
 import type { RegionCache } from './region-cache.js'
@@ -22,6 +23,8 @@ interface Search {
 
 /** The most concurrent requests to PD. A queued search checks the cache again before it sends one. */
 const questionsMax = 8
+/** How often a route in use is fetched again while a nearer store might have a replica. */
+const reviewMs = 3_000
 
 /** Looks up routes in the cache, then in PD. Concurrent misses share a few requests to PD. */
 export class RouteFinder {
@@ -29,9 +32,15 @@ export class RouteFinder {
   readonly #cache: RegionCache
   readonly #waiting = new Fifo<Search>()
   readonly #refreshing = new Set<RegionId>()
+  readonly #local: (place: Place) => Promise<RegionRoute | undefined>
+  readonly #counts: Counts
   #asking = 0
+  #reviewing = 0
 
-  constructor(pd: PdClient, cache: RegionCache) {
+  /** @param local  looks a route up in the stores of the client's zone */
+  constructor(pd: PdClient, cache: RegionCache, local: (place: Place) => Promise<RegionRoute | undefined>, counts: Counts) {
+    this.#local = local
+    this.#counts = counts
     this.#pd = pd
     this.#cache = cache
   }
@@ -40,10 +49,43 @@ export class RouteFinder {
     return place.isBefore ? this.#cache.findBefore(place.key) : this.#cache.find(place.key)
   }
 
-  /** Calls `done` asynchronously with a route, with PD's error, or with neither if no region contains the key yet. */
-  load(place: Place, done: Search['done']): void {
+  /**
+   * Calls `done` asynchronously with a route, with PD's error, or with neither if no region contains the key yet.
+   * @param isLocalFirst  query PD only if no store in the client's zone has a replica
+   */
+  load(place: Place, done: Search['done'], isLocalFirst = false): void {
+    if (isLocalFirst) return this.#loadLocally(place, done)
     this.#waiting.push({ place, done })
     this.#ask()
+  }
+
+  #loadLocally(place: Place, done: Search['done']): void {
+    this.#local(place).then(found => {
+      if (found === undefined) return this.load(place, done)
+      this.#counts.add('client_local_routes_total')
+      done(this.#take(place, found), undefined)
+    }).catch(this.#broken)
+  }
+
+  /**
+   * Fetches a region's replicas in the background. Stores accept a route with outdated members, so no error reveals a new replica.
+   * @param isLocalToo  also query the stores in the client's zone, because PD may be unreachable
+   */
+  review(route: Route, nowMs: number, isLocalToo: boolean): void {
+    if (nowMs - route.reviewedAtMs < reviewMs) return
+    const { startKey: key, epoch } = route.region
+    const take = (found: RegionRoute | undefined): void => {
+      if (found !== undefined && !sameEpoch(found.region.epoch, epoch)) this.#cache.insert(found.region, found.leader)
+    }
+    const asksPd = this.#reviewing < questionsMax
+    if (!asksPd && !isLocalToo) return
+    route.reviewedAtMs = nowMs
+    this.#counts.add('client_route_reviews_total')
+    if (isLocalToo) this.#local({ key, isBefore: false }).then(take).catch(this.#broken)
+    if (!asksPd) return
+    this.#reviewing++
+    this.#pd.getRegion(key).then(take, error => ignore(error, 'a later read asks again'))
+      .finally(() => this.#reviewing--).catch(this.#broken)
   }
 
   /** Fetches a region's replicas from PD when no leader can be found. The route stays until PD responds, because PD may be down too. */

@@ -4,6 +4,9 @@ import type { PdClient } from '../pd/api.js'
 import type { AbortWatch } from '../transport/abort-watch.js'
 import type { RpcChannel } from '../transport/api.js'
 import type { RpcName } from '../wire/messages.js'
+import { Counts } from './counts.js'
+import type { OpenTunnel } from './detour.js'
+import { LocalStores } from './local-stores.js'
 import { AbortedError, ClosedError, KarstError, PdUnreachableError, TimeoutError } from './errors.js'
 import { RegionCall } from './region-call.js'
 import type { Build, CallParts, CallSettings, Outcome } from './region-call.js'
@@ -19,6 +22,7 @@ export interface RouterParts {
   readonly env: Env
   readonly pd: PdClient
   readonly openChannel: (address: string) => RpcChannel
+  readonly openTunnel?: OpenTunnel | undefined
   readonly aborts: AbortWatch
   /** The client's location, most general label first. */
   readonly labels?: Labels | undefined
@@ -26,13 +30,16 @@ export interface RouterParts {
 
 /** Assembles the routing components. Closing the pool closes all of them. */
 export function openRouter(parts: RouterParts): { readonly pool: StorePool; readonly router: Router } {
-  const { env, pd, openChannel, aborts, labels = {} } = parts
+  const { env, pd, openChannel, openTunnel, aborts, labels = {} } = parts
   const cache = new RegionCache()
-  const finder = new RouteFinder(pd, cache)
+  const counts = new Counts()
+  const finder: RouteFinder = new RouteFinder(pd, cache, place => localStores.route(place), counts)
   const pool = new StorePool({
     env, pd, openChannel, onLost: storeId => { cache.storeLost(storeId) }, isSucceeded: storeId => finder.isSucceeded(storeId), labels,
+    openTunnel, onForwarded: () => { counts.add('client_forwarded_requests_total{to="store"}') },
   })
-  return { pool, router: new Router({ env, cache, finder, pool, aborts, retries: new RetryPauses() }) }
+  const localStores = new LocalStores(pool)
+  return { pool, router: new Router({ env, cache, finder, pool, localStores, aborts, counts, retries: new RetryPauses() }) }
 }
 
 /** Sends each request to the region that contains its key. */
@@ -49,6 +56,9 @@ export class Router {
   until(isClosed: () => boolean): Router { return new Router(this.#parts, isClosed) }
 
   get retries(): RetryPauses { return this.#parts.retries }
+  get counts(): Counts { return this.#parts.counts }
+  get pool(): StorePool { return this.#parts.pool }
+  get localStores(): LocalStores { return this.#parts.localStores }
   get nowMs(): number { return this.#parts.env.clock.monotonicMs() }
 
   /** The fast path, without a promise. `done` is called once. */
@@ -72,7 +82,7 @@ export class Router {
     const backoff = new Backoff(this.#parts.env.random, this.retries)
     for (let pdError: unknown; ;) {
       if (this.#isClosed?.() === true) throw new ClosedError()
-      const route = this.find(place) ?? await this.#load(place, deadlineMs, settings.signal).catch((error: unknown) => {
+      const route = this.find(place) ?? await this.#load(place, deadlineMs, settings).catch((error: unknown) => {
         if (error instanceof KarstError) throw error
         pdError = error
         return undefined
@@ -86,7 +96,7 @@ export class Router {
     }
   }
 
-  #load(place: Place, deadlineMs: number, signal: AbortSignal | undefined): Promise<Route | undefined> {
+  #load(place: Place, deadlineMs: number, { signal, readFrom }: CallSettings): Promise<Route | undefined> {
     return new Promise((resolve, reject) => {
       if (signal?.aborted) throw new AbortedError({ cause: signal.reason })
       const end = (run: () => void) => (): void => {
@@ -98,7 +108,7 @@ export class Router {
       const timer = this.#parts.env.setTimer(Math.max(0, deadlineMs - this.nowMs), end(() => resolve(undefined)))
       if (signal !== undefined) this.#parts.aborts.add(signal, onAbort)
       this.#parts.finder.load(place, (route, error) =>
-        end(() => error === undefined ? resolve(route) : reject(error))())
+        end(() => error === undefined ? resolve(route) : reject(error))(), readFrom === 'local')
     })
   }
 

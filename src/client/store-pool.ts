@@ -1,11 +1,13 @@
 import { ignore } from '../common/assert.js'
-import type { Env } from '../common/env.js'
+import type { Env, Timer } from '../common/env.js'
 import type { StoreId } from '../common/ids.js'
-import { sharedLevels } from '../common/labels.js'
+import { labelOf, sharedLevels } from '../common/labels.js'
 import type { Labels } from '../common/labels.js'
 import type { PdClient } from '../pd/api.js'
 import type { RpcChannel } from '../transport/api.js'
 import type { StoreMeta } from '../wire/messages.js'
+import { Detour } from './detour.js'
+import type { OpenTunnel } from './detour.js'
 import { StoreWindow } from './store-window.js'
 
 export interface StorePoolOptions {
@@ -13,6 +15,9 @@ export interface StorePoolOptions {
   readonly pd: PdClient
   /** Opens a channel to an address. The pool closes the channels that it opened. */
   readonly openChannel: (address: string) => RpcChannel
+  /** Lets the client reach a store through another one. Default: it does not. */
+  readonly openTunnel?: OpenTunnel | undefined
+  readonly onForwarded?: () => void
   /** Called when a store is found unreachable. */
   readonly onLost: (storeId: StoreId) => void
   /** Whether PD reports a new leader for a region that this store led. */
@@ -33,12 +38,29 @@ const refreshMsMin = 200
 
 /** The store list is fetched again after this long, because labels may have changed. */
 const labelsMsMax = 60_000
+/** The same while reads are served from outside the client's location, where a store may have been added. */
+const farLabelsMsMax = 3_000
+/** How long a store's distance to PD is relied on. */
+const pingMsMax = 5_000
+/** How long PD's leader has to list the stores before a starting client takes another member's copy. */
+const leaderWaitMs = 500
+/** The most stores through which a detour is tried at once. */
+const viasMax = 4
 
 interface Link {
   readonly channel: RpcChannel
   /** How many location labels the store shares with the client. */
   nearness: number
+  zone: string
   suspectUntilMs: number
+  /** Until then, reads that need the leader's confirmation avoid its replicas. */
+  doubtUntilMs: number
+  /** It was found unreachable, and has not responded to a ping since. */
+  wasLost: boolean
+  detour: Detour | undefined
+  /** From its last ping. Infinity: it cannot obtain timestamps. */
+  pdRoundTripMs: number
+  pingedAtMs: number
   /** Callbacks that wait for the current dial; undefined if there is none. */
   waiting: ((isUp: boolean) => void)[] | undefined
 }
@@ -50,6 +72,7 @@ export class StorePool {
   readonly #windows = new Map<StoreId, StoreWindow>()
   #refresh: Promise<void> | undefined
   #refreshedAtMs = -Infinity
+  #bestNearness = 0
   #isClosed = false
   /** Callbacks of everything that waits on a timer. Closing the client stops its timers, so `close` calls these instead. */
   readonly onClose = new Set<() => void>()
@@ -57,11 +80,13 @@ export class StorePool {
   constructor(options: StorePoolOptions) { this.#options = options }
 
   get isClosed(): boolean { return this.#isClosed }
+  get isEmpty(): boolean { return this.#links.size === 0 }
+  get #nowMs(): number { return this.#options.env.clock.monotonicMs() }
 
   /** The store's channel, if it is connected. This is the fast path. */
   ready(storeId: StoreId): RpcChannel | undefined {
     const link = this.#links.get(storeId)
-    return link !== undefined && link.channel.isConnected ? link.channel : undefined
+    return link && (link.detour?.channel ?? (link.channel.isConnected ? link.channel : undefined))
   }
 
   window(storeId: StoreId): StoreWindow {
@@ -73,6 +98,38 @@ export class StorePool {
   isSuspect(storeId: StoreId): boolean {
     const link = this.#links.get(storeId)
     return link !== undefined && link.suspectUntilMs > this.#options.env.clock.monotonicMs()
+  }
+
+  /** Whether replica reads should skip a store. One that is down is dialled in the background, so that they need not wait for that. */
+  isUnfit(storeId: StoreId, isStale: boolean): boolean {
+    const link = this.#links.get(storeId)
+    if (link === undefined) return false
+    if (!isStale && link.doubtUntilMs > this.#nowMs) return true
+    const channel = this.ready(storeId)
+    if (channel !== undefined) return channel.isSilent === true
+    if (link.wasLost && !this.isSuspect(storeId) && link.waiting === undefined) this.connect(storeId, () => undefined)
+    return link.wasLost
+  }
+
+  /** The channels to the usable stores that share at least the client's most general label. */
+  localChannels(): RpcChannel[] {
+    return [...this.#links].flatMap(([storeId, { nearness, channel }]) => nearness > 0 && !this.isUnfit(storeId, true) ? [channel] : [])
+  }
+
+  /** A store's round-trip time to PD: Infinity if it cannot obtain timestamps, and 0 until it has been pinged. */
+  pdRoundTripMs(storeId: StoreId): number {
+    const link = this.#links.get(storeId)
+    if (link === undefined) return 0
+    if (this.#nowMs - link.pingedAtMs > pingMsMax) this.#ping(link, this.ready(storeId) ?? link.channel, () => undefined)
+    return link.pdRoundTripMs
+  }
+
+  /** Records that a store did not obtain a timestamp. */
+  lacksPd(storeId: StoreId): void {
+    const link = this.#links.get(storeId)
+    if (link === undefined) return
+    link.pdRoundTripMs = Infinity
+    link.pingedAtMs = this.#nowMs
   }
 
   /**
@@ -87,26 +144,64 @@ export class StorePool {
         () => done(undefined))
       return
     }
-    const finish = (isUp: boolean): void => done(isUp && !this.#isClosed ? link.channel : undefined)
+    const finish = (isUp: boolean): void => done(isUp && !this.#isClosed ? link.detour?.channel ?? link.channel : undefined)
     if (link.waiting !== undefined) {
       link.waiting.push(finish)
       return
     }
-    link.waiting = [finish]
-    const { clock } = this.#options.env
-    link.channel.send('Ping', { sentAtMs: clock.monotonicMs() }, { timeoutMs: dialMsMax }, result => {
-      const waiting = link.waiting ?? []
+    const waiting = link.waiting = [finish]
+    this.#ping(link, link.channel, isUp => {
+      // A detour may have served them meanwhile.
+      if (link.waiting !== waiting) return
+      if (isUp) return this.#reached(link)
       link.waiting = undefined
-      if (result.answered) link.suspectUntilMs = 0
-      else this.lost(storeId)
-      for (const next of waiting) next(result.answered)
+      this.lost(storeId)
+      for (const next of waiting) next(false)
     })
+  }
+
+  #ping(link: Link, channel: RpcChannel, done: (isUp: boolean) => void): void {
+    link.pingedAtMs = this.#nowMs
+    channel.send('Ping', { sentAtMs: link.pingedAtMs }, { timeoutMs: dialMsMax }, answer => {
+      if (answer.answered && answer.result.ok) link.pdRoundTripMs = answer.result.value.pdRoundTripMs ?? Infinity
+      done(answer.answered)
+    })
+  }
+
+  #reached(link: Link): void {
+    const waiting = link.waiting ?? []
+    link.waiting = undefined
+    link.suspectUntilMs = 0
+    link.wasLost = false
+    for (const next of waiting) next(true)
+  }
+
+  /** Looks for a way to a store through the others. */
+  #goAround(link: Link): void {
+    const { env, openTunnel, onForwarded = () => undefined } = this.#options
+    if (openTunnel === undefined) return
+    link.detour ??= new Detour({
+      env, direct: link.channel, openTunnel, vias: () => this.#vias(link), onFound: () => { this.#reached(link) }, onRequest: onForwarded,
+    })
+    link.detour.search()
+  }
+
+  /** Stores in random order, from as many zones as possible, because partitions usually separate zones. */
+  #vias(target: Link): string[] {
+    const others = [...this.#links.values()]
+      .filter(link => link !== target && (link.channel.isConnected || link.suspectUntilMs <= this.#nowMs))
+    const turns = new Map<string, number>()
+    return others.map(link => ({ link, rank: this.#options.env.random.float() })).sort((left, right) => left.rank - right.rank)
+      .map(({ link: { zone, channel } }) => ({ channel, turn: turns.set(zone, (turns.get(zone) ?? 0) + 1).get(zone)! }))
+      .sort((left, right) => left.turn - right.turn).slice(0, viasMax).map(({ channel }) => channel.address)
   }
 
   /** Records that the connection broke or that the store does not respond. */
   lost(storeId: StoreId): void {
     const link = this.#links.get(storeId)
-    if (link === undefined || this.#isClosed) return
+    if (link === undefined || this.#isClosed || link.detour?.channel !== undefined) return
+    link.wasLost = true
+    this.#goAround(link)
     const nowMs = this.#options.env.clock.monotonicMs()
     const isNews = link.suspectUntilMs < nowMs + suspectMs / 2
     link.suspectUntilMs = nowMs + suspectMs
@@ -116,10 +211,10 @@ export class StorePool {
     this.refresh().catch(error => ignore(error, 'the store may have moved or not; the next loss asks again'))
   }
 
-  /** Records that a connected store does not respond. Follower reads avoid it for a while. */
+  /** Records that a connected store is slow to serve a replica read, perhaps because it cannot reach the leader. */
   doubt(storeId: StoreId): void {
     const link = this.#links.get(storeId)
-    if (link !== undefined) link.suspectUntilMs = this.#options.env.clock.monotonicMs() + doubtMs
+    if (link !== undefined) link.doubtUntilMs = this.#nowMs + doubtMs
   }
 
   /** How many location labels the store shares with the client; 0 if unknown. */
@@ -130,14 +225,45 @@ export class StorePool {
     return this.#links.get(storeId)?.nearness ?? 0
   }
 
+  /** Whether any store is nearer to the client than this one. */
+  hasNearer(storeId: StoreId): boolean {
+    const nearness = this.#links.get(storeId)?.nearness ?? 0
+    if (this.#nowMs - this.#refreshedAtMs > farLabelsMsMax && nearness < Object.keys(this.#options.labels ?? {}).length) {
+      this.refresh().catch(error => ignore(error, 'the known stores stay in use'))
+    }
+    return nearness < this.#bestNearness
+  }
+
   /** Fetches the store addresses from PD. Rejects with the errors of PdClient. */
   refresh(): Promise<void> {
     if (this.#refresh !== undefined) return this.#refresh
-    const { env, pd } = this.#options
+    const { env } = this.#options
     if (env.clock.monotonicMs() - this.#refreshedAtMs < refreshMsMin) return Promise.resolve()
     this.#refreshedAtMs = env.clock.monotonicMs()
-    this.#refresh = pd.getStores().then(stores => this.#take(stores)).finally(() => { this.#refresh = undefined })
+    this.#refresh = this.#fetchStores().then(stores => this.#take(stores)).finally(() => { this.#refresh = undefined })
     return this.#refresh
+  }
+
+  /** A client with a location can start while its zone is cut off from PD's leader, and serve stale reads. */
+  #fetchStores(): Promise<readonly StoreMeta[]> {
+    const { env, pd, pd: { path }, labels = {} } = this.#options
+    if (!this.isEmpty || path === undefined || Object.keys(labels).length === 0) return pd.getStores()
+    let timer: Timer | undefined
+    const fromMember = new Promise<readonly StoreMeta[]>(resolve => {
+      const later = (): void => {
+        timer = env.setTimer(leaderWaitMs, () => {
+          void path.storesOfAnyMember().then(stores => {
+            if (stores !== undefined) resolve(stores)
+            else if (timer !== undefined) later()
+          })
+        })
+      }
+      later()
+    })
+    return Promise.race([pd.getStores(), fromMember]).finally(() => {
+      timer?.cancel()
+      timer = undefined
+    })
   }
 
   /**
@@ -153,7 +279,7 @@ export class StorePool {
 
   close(): void {
     this.#isClosed = true
-    for (const link of this.#links.values()) link.channel.close()
+    for (const link of this.#links.values()) closeLink(link)
     this.#links.clear()
     for (const wake of [...this.onClose]) wake()
   }
@@ -162,6 +288,8 @@ export class StorePool {
     const channel = this.#options.openChannel(address)
     let isLookedAfter = false
     channel.onSilent = () => {
+      const link = this.#links.get(storeId)
+      if (link !== undefined) this.#goAround(link)
       if (isLookedAfter) return
       isLookedAfter = true
       const look = this.#whenSilent(storeId, channel).finally(() => { isLookedAfter = false })
@@ -177,15 +305,25 @@ export class StorePool {
     for (const store of stores) {
       const known = this.#links.get(store.storeId)
       const nearness = sharedLevels(labels, store.labels, names)
-      if (known !== undefined) known.nearness = nearness
+      const zone = labelOf(store.labels, 'zone')
+      if (known !== undefined) Object.assign(known, { nearness, zone })
       if (store.state === 'tombstone') {
-        known?.channel.close()
+        if (known !== undefined) closeLink(known)
         this.#links.delete(store.storeId)
       } else if (known?.channel.address !== store.address) {
         const channel = this.#open(store)
-        this.#links.set(store.storeId, { channel, nearness, suspectUntilMs: 0, waiting: undefined })
-        known?.channel.close()
+        this.#links.set(store.storeId, {
+          channel, nearness, zone, suspectUntilMs: 0, doubtUntilMs: 0, wasLost: false, detour: undefined, pdRoundTripMs: 0,
+          pingedAtMs: -Infinity, waiting: undefined,
+        })
+        if (known !== undefined) closeLink(known)
       }
     }
+    this.#bestNearness = [...this.#links.values()].reduce((best, { nearness }) => Math.max(best, nearness), 0)
   }
+}
+
+function closeLink({ channel, detour }: Link): void {
+  detour?.close()
+  channel.close()
 }

@@ -41,6 +41,16 @@ export interface GcBarrierWish {
   readonly reason: string
 }
 
+/** What a client knows about its way to PD. */
+export interface PdPath {
+  /** To the leader; undefined until it has been measured. */
+  readonly roundTripMs: number | undefined
+  /** How many requests went through another member. */
+  readonly forwardedRequests: number
+  /** The stores according to any member that responds, with or without a leader. Never rejects. */
+  storesOfAnyMember(): Promise<readonly StoreMeta[] | undefined>
+}
+
 /**
  * The requests that clients and stores send to PD. client/pd-client.ts implements it over RPC: it finds the leader and retries with
  * back-off until the deadline. Methods reject with PdUnavailableError, or with PdRefusedError if PD rejects the request.
@@ -48,6 +58,7 @@ export interface GcBarrierWish {
 export interface PdClient {
   /** 0n until PD first responds. */
   readonly clusterId: bigint
+  readonly path?: PdPath
   getMembers(): Promise<readonly Member[]>
   /** Ignores every PD of a lower generation from now on. The generation increases when PD is rebuilt from the stores. */
   obey(generation: number): void

@@ -200,9 +200,11 @@ export class PdServer {
         if (request.incarnation === 0 || context.role !== 'store') put()
         else this.#verify(leadership, request.store.storeId, request, error => { respond(err(error)) }, put)
       }),
-      GetStores: this.#asLeader<'GetStores'>((_leadership, _request, respond) => {
-        respond(ok({ stores: [...this.#node.state.stores.values()] }))
-      }),
+      GetStores: (request, respond, context) => {
+        const list = (): void => { respond(ok({ stores: [...this.#node.state.stores.values()] })) }
+        if (request.allowsFollower === true && this.#node.state.stores.size > 0) list()
+        else this.#asLeader<'GetStores'>(list)(request, respond, context)
+      },
       StoreHeartbeat: this.#asLeader<'StoreHeartbeat'>((leadership, request, respond, { features }) => {
         const { stats, incarnation } = request
         this.#verify(leadership, stats.storeId, request, error => { respond(err(error)) }, () => {

@@ -1,6 +1,7 @@
 import type { ReadFrom } from '../client/arguments.js'
 import { KarstClient } from '../client/client.js'
 import { InvalidArgumentError, PdUnreachableError } from '../client/errors.js'
+import type { OpenTunnel } from '../client/detour.js'
 import { createPdClient } from '../client/pd-client.js'
 import type { Labels } from '../common/labels.js'
 import { PdUnavailableError } from '../pd/api.js'
@@ -32,6 +33,8 @@ export interface ConnectionOptions {
   readonly labels?: Labels
   /** Lets PD accept administrative requests from another machine. */
   readonly secret?: ClusterSecret
+  /** The role and name of a certificate for which a node sends its requests to PD. */
+  readonly forwardedFor?: string | undefined
   /** Absent: plaintext. */
   readonly tls?: TlsCredentials | undefined
   /** Returns the address to dial in place of a node's, such as that of a relay. */
@@ -50,15 +53,18 @@ export interface Connection {
 
 /** @throws InvalidArgumentError */
 export function openConnection(options: ConnectionOptions): Connection {
-  const { keyspace, timeoutMs, readFrom, labels, pdAddresses, secret } = options
+  const { keyspace, timeoutMs, readFrom, labels, pdAddresses, secret, forwardedFor } = options
   const node = openClientEnv({ name: options.name, log: options.log, tls: options.tls, redirect: options.redirect })
   const { env } = node
   const hello = (): Hello => ({ protocolVersion, clusterId: pd.clusterId, role: 'client', nodeId: 0 })
   const aborts = new AbortWatch()
   const open = (address: string): RpcChannel => openChannel({ env, address, hello, aborts })
   // The Hello to PD has no cluster id, because the client learns the id from PD.
-  const greet = (): Hello => ({ protocolVersion, clusterId: 0n, role: secret === undefined ? 'client' : 'pd', nodeId: 0 })
+  const greet = (): Hello => ({ protocolVersion, clusterId: 0n, role: secret === undefined ? 'client' : 'pd', nodeId: 0, forwardedFor })
+  const tunnel = (own: () => Hello): OpenTunnel => (address, forwardTo) =>
+    openChannel({ env, address, hello: () => ({ ...own(), forwardTo }), aborts })
   const pd: PdClient = createPdClient({
+    openTunnel: secret === undefined ? tunnel(greet) : undefined,
     env, addresses: pdAddresses, channelFor: address => openChannel({ env, address, hello: greet, secret }),
     ...(timeoutMs !== undefined && { deadlineMs: timeoutMs }),
   })
@@ -82,7 +88,7 @@ export function openConnection(options: ConnectionOptions): Connection {
 
   function makeClient(): KarstClient {
     try {
-      return new KarstClient({ env, pd, openChannel: open, aborts, onClose: close }, {
+      return new KarstClient({ env, pd, openChannel: open, openTunnel: tunnel(hello), aborts, onClose: close }, {
         ...(keyspace !== undefined && { keyspace }), ...(timeoutMs !== undefined && { timeoutMs }),
         ...(readFrom !== undefined && { readFrom }), ...(labels !== undefined && { labels }),
       })
@@ -155,5 +161,5 @@ export async function connect(options: ConnectOptions): Promise<KarstClient> {
   }
 }
 
-/** Formats a client's retry statistics in Prometheus' text format, for your program's metrics page. */
+/** Formats a client's statistics in Prometheus' text format, for your program's metrics page. */
 export const clientMetrics = (client: KarstClient): Promise<string> => exposition(client.metrics(), {})

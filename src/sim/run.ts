@@ -1,4 +1,5 @@
 import { runClusterLevel } from './cluster/run.js'
+import { runTimestampDrill } from './cluster/timestamp-drill.js'
 import type { Level, Outcome } from './outcome.js'
 import { runRaftLevel } from './raft-level/run.js'
 
@@ -11,11 +12,16 @@ export interface SeedOptions {
   readonly disksFail?: boolean
 }
 
+/** Cluster seeds 1, 9, 17 and so on begin with the drill of timestamps. */
+const drillEach = 8
+
 /** Runs one seed at one level in this thread. Only the outcome's `wallMs` is nondeterministic. */
-export function runSeed(level: Level, options: SeedOptions): Promise<Outcome> {
+export async function runSeed(level: Level, options: SeedOptions): Promise<Outcome> {
   const clock = performance
   const wallMs = (): number => clock.now()
-  return level === 'raft' ? runRaftLevel({ ...options, wallMs }) : runClusterLevel({ ...options, wallMs })
+  if (level === 'raft') return await runRaftLevel({ ...options, wallMs })
+  const drill = options.seed % drillEach === 1 ? await runTimestampDrill({ ...options, wallMs }) : undefined
+  return drill?.failure === undefined ? await runClusterLevel({ ...options, wallMs }) : drill
 }
 
 /** Runs a seed twice to check determinism. `otherHash` is set if the second run differs. */

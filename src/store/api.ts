@@ -440,6 +440,8 @@ export interface StoreApi extends RegionStore {
   /** Unsafe recovery. */
   readonly salvage: { readonly survey: RpcHandler<'SurveyReplicas'>; readonly carryOut: RpcHandler<'Salvage'> }
   peers(regionId: RegionId | 0): readonly PeerInfo[]
+  /** The region of the local replica that contains the greatest key below this one. The empty key means the end of the key space. */
+  regionBefore(engineKey: Uint8Array): Region | undefined
   stats(): StoreStats
   readonly traffic: TrafficMeter
   /** Transfers leaders for at most `timeoutMs`, then stops ticking and drains applies. The engine and the log stay open. */

@@ -61,6 +61,13 @@ export class RegionTable {
     return found[0]
   }
 
+  /** The region that holds the greatest key below `key`. The empty key means the end of the key space. */
+  below(key: Uint8Array): Region | undefined {
+    const region = this.#before(key.length === 0 ? { block: this.#blocks.length, at: 0 } : this.#lowerBound(key))
+    if (region === undefined || region.endKey.length === 0) return region
+    return key.length > 0 && compareBytes(key, region.endKey) <= 0 ? region : undefined
+  }
+
   /** The regions that overlap [start, end), in key order. An empty `end` is unbounded, and undefined means only the key `start`. */
   overlapping(start: Uint8Array, end: Uint8Array | undefined): Region[] {
     const found: Region[] = []

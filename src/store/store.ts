@@ -390,6 +390,7 @@ class Store implements StoreApi {
 
   termOf(regionId: RegionId): Term | undefined { return this.#shared.peers.get(regionId)?.node.term }
   regionAt(engineKey: Uint8Array): Region | undefined { return this.#shared.table.at(engineKey) }
+  regionBefore(engineKey: Uint8Array): Region | undefined { return this.#shared.table.below(engineKey) }
 
   splitRegion(context: RequestContext, keys: readonly Uint8Array[], done: (result: Result<readonly Region[], ServerError>) => void): void {
     this.#shared.guarded(() => { this.#splits.split(context, keys, done) })

@@ -133,14 +133,14 @@ export class AcceptorHandshake {
 
   /** @returns the Hello to respond with, or the reason to refuse */
   onHello(theirs: Hello): { readonly answer: Hello } | Refusal {
-    const ours = this.#hello()
+    const ours = theirs.forwardedFor === undefined ? this.#hello() : { ...this.#hello(), forwardedFor: theirs.forwardedFor }
     const mismatch = helloMismatch(ours, theirs)
     if (mismatch !== undefined) return refuse(mismatch)
     this.#theirs = theirs
     this.#ours = ours
     if (theirs.role === 'client') {
       this.#isDone = true
-      return { answer: theirs.forwardedFor === undefined ? ours : { ...ours, forwardedFor: theirs.forwardedFor } }
+      return { answer: ours }
     }
     if (!hasNonce(theirs)) return refuse(noProof(theirs))
     const newerIncarnation = this.#newerThan(theirs)

@@ -2,6 +2,7 @@ import type { Env } from '../common/env.js'
 import { ts } from '../common/ids.js'
 import type { RegionId, Term, Ts } from '../common/ids.js'
 import type { Region } from '../common/region.js'
+import { RoundTrip } from '../common/round-trip.js'
 import { laterTs, tsMax, tsZero } from '../common/ts-codec.js'
 import type { ConcurrencyManager } from '../mvcc/concurrency-manager.js'
 import type { RegionObserver } from '../store/api.js'
@@ -41,6 +42,7 @@ export class Timestamps implements RegionObserver {
   readonly #env: Env
   readonly #ask: AskTimestamp
   readonly #concurrency: ConcurrencyManager
+  readonly #roundTrip = new RoundTrip()
   readonly #led = new Map<RegionId, Leadership>()
   /** The waiters that arrived after the request in flight was sent. They need the next one. */
   #due: Waiter[] = []
@@ -55,12 +57,28 @@ export class Timestamps implements RegionObserver {
 
   constructor(env: Env, ask: AskTimestamp, concurrency: ConcurrencyManager) {
     this.#env = env
-    this.#ask = ask
+    this.#ask = done => {
+      const sentAtMs = env.clock.monotonicMs()
+      ask(now => {
+        if (now === undefined) this.#roundTrip.reset()
+        else this.#roundTrip.observe(sentAtMs, env.clock.monotonicMs())
+        done(now)
+      })
+    }
     this.#concurrency = concurrency
   }
 
   /** The number of leaderships that are tracked. */
   get size(): number { return this.#led.size }
+
+  /** The round-trip time to PD; undefined if the last request failed. */
+  get roundTripMs(): number | undefined { return this.#roundTrip.ms }
+
+  /** PD's time: a timestamp plus the monotonic time since it arrived. */
+  get estimate(): Ts | undefined {
+    const known = this.#known
+    return known && ts(known.ts + (BigInt(Math.floor(this.#env.clock.monotonicMs() - known.atMs)) << physicalBits))
+  }
 
   onLeading({ regionId }: Region, term: Term): void { this.isInStep(regionId, term) }
   onFollowing(regionId: RegionId): void { this.#led.delete(regionId) }
@@ -111,6 +129,7 @@ export class Timestamps implements RegionObserver {
   /** A timestamp of PD that another store has passed on. A store that only follows starts from it, so it serves reads when PD fails. */
   observe(issued: Ts): void {
     if (this.#known === undefined && issued !== tsZero) this.#learn(issued)
+    this.#keepUp()
   }
 
   /** The approximate time since PD issued `ts`. */

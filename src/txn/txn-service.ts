@@ -13,7 +13,7 @@ import { ConcurrencyManager } from '../mvcc/concurrency-manager.js'
 import type { ReadAt } from '../mvcc/read.js'
 import type { RegionStore, RegionView } from '../store/api.js'
 import type { RpcHandlerContext, RpcHandlers } from '../transport/api.js'
-import type { RequestContext, Requests, RpcName, RpcResult } from '../wire/messages.js'
+import type { RequestContext, Requests, Responses, RpcName, RpcResult } from '../wire/messages.js'
 import { acquirePessimisticLock, conflictAfterWait } from './actions/acquire-pessimistic-lock.js'
 import type { LockedKey } from './actions/acquire-pessimistic-lock.js'
 import { checkSecondaryLocks } from './actions/check-secondary-locks.js'
@@ -37,6 +37,8 @@ import type { ChannelTo } from './read/leader-queries.js'
 import { checkBounds, checkIngestKeys, checkKeys, locksPageMax, queuesPageMax, queueWaitersMax, unpagedKeysMax } from './limits.js'
 import { LockRequests } from './lock-wait/lock-requests.js'
 import { LockWaits } from './lock-wait/lock-waits.js'
+import { ObtainedTimestamps } from './obtained-timestamps.js'
+import { FreshReads } from './read/fresh-reads.js'
 import { readWaitMsMax, ReadWaits } from './read/read-waits.js'
 import { ReplicaReads } from './read/replica-reads.js'
 import { ResolvedTs } from './resolved-ts/resolved-ts.js'
@@ -83,6 +85,8 @@ export interface Txns extends RangeReads {
    * @param done  gets true if no transaction that began at or before `maxTs` has a lock there
    */
   isFree(region: Region, maxTs: Ts, done: (isFree: boolean) => void): void
+  /** What the store knows of PD, for a client's Ping. */
+  pdView(): Pick<Responses['Ping'], 'pdTime' | 'pdRoundTripMs'>
   resolved(): ReturnType<SafeTsRounds['report']>
   metrics(): Readonly<Record<string, number>>
 }
@@ -91,10 +95,11 @@ export function openTxns(ports: TxnPorts): Txns {
   const service = new TxnService(ports)
   return {
     handlers: handlersOf(service), safeTs: region => service.safe.of(region).ts, resolved: () => service.rounds.report(),
+    pdView: () => service.pdView(),
     isFree: (region, maxTs, done) => { service.isFree(region, maxTs, done) },
     openRanges: (read, outcomes) => { service.read(read.at, outcomes.refused, () => { service.readsOf(read).openRanges(read, outcomes) }) },
     metrics: () => ({
-      ...service.rounds.metrics(), ...service.hub.metrics(), txn_lock_waiters: service.waits.count,
+      ...service.rounds.metrics(), ...service.hub.metrics(), ...service.obtained.metrics(), txn_lock_waiters: service.waits.count,
       txn_oldest_blocker_seconds: service.rounds.secondsSince(service.waits.oldestHolder ?? tsZero),
     }),
   }
@@ -113,11 +118,12 @@ function handlersOf(service: TxnService): RpcHandlers {
       respond(ok({ queues: service.waits.queues(Math.min(queuesMax, queuesPageMax), Math.min(waitersMax, queueWaitersMax)) }))
     },
     KvReadIndex: (request, respond) => {
+      if (request.obtainsTs === true) return service.fresh.readIndex(request, respond)
       const latest = request.reads.reduce((ts, { at }) => laterTs(ts, latestOf(at)), tsZero)
       service.inTime(latest, respond, () => { service.reads.readIndex(request, respond) })
     },
     KvGet: (request, respond, rpc) => { service.get(request, respond, rpc) },
-    KvScan: (request, respond) => { service.read(request.at, respond, () => { service.readsOf(request).scan(request, respond) }) },
+    KvScan: (request, respond) => { service.scan(request, respond) },
     KvScanLock: (request, respond) => { service.inTime(request.maxTs, respond, () => { service.reads.scanLock(request, respond) }) },
     KvBufferGet: (request, respond) => { service.reads.bufferGet(request, respond) },
     KvInspect: (request, respond) => { service.reads.inspect(request, respond) },
@@ -176,6 +182,8 @@ class TxnService {
   readonly rounds: SafeTsRounds
   readonly hub: WatchHub
   readonly reads: TxnReads
+  readonly obtained: ObtainedTimestamps
+  readonly fresh: FreshReads
 
   constructor(ports: TxnPorts) {
     const { env, store, storeId: own, askTimestamp, findDetector, channelTo, leaderLocks } = ports
@@ -188,12 +196,14 @@ class TxnService {
     this.detector = new DeadlockDetector(env.clock)
     this.#locks = new LockRequests(env, waits, new WaitReports(env, this.detector, findDetector))
     this.reads = new TxnReads(store, this.#concurrency)
+    this.obtained = new ObtainedTimestamps(env, this.#timestamps)
+    this.fresh = new FreshReads(this.reads, this.obtained)
     const resolved = new ResolvedTs(env, store, this.#concurrency)
     this.safe = new SafeTs(store)
     this.#resolved = resolved
     this.hub = new WatchHub({ env, store, timestamps: this.#timestamps, resolved, safe: this.safe })
     this.rounds = new SafeTsRounds({ env, storeId: own, timestamps: this.#timestamps, resolved, safe: this.safe, channelTo, advanceMs })
-    this.#replicaReads = new ReplicaReads(store, this.reads, this.safe, new LeaderQueries(env, store, channelTo))
+    this.#replicaReads = new ReplicaReads(store, this.reads, this.fresh, this.safe, new LeaderQueries(env, store, channelTo))
     this.#readWaits = new ReadWaits(env, issued => this.#timestamps.ageMs(issued))
     const onReleased = (keys: readonly Uint8Array[]): void => {
       for (const key of keys) {
@@ -221,15 +231,27 @@ class TxnService {
 
   observe(issued: Ts): void { this.#timestamps.observe(issued) }
 
+  pdView(): ReturnType<Txns['pdView']> {
+    const { estimate, roundTripMs } = this.#timestamps
+    return { pdTime: estimate, pdRoundTripMs: roundTripMs === undefined ? undefined : Math.round(roundTripMs) }
+  }
+
   read(at: ReadAt, refuse: Refuse, then: () => void): void { this.inTime(latestOf(at), refuse, then) }
 
   get(request: Requests['KvGet'], respond: Respond<'KvGet'>, rpc: RpcHandlerContext): void {
     const reads = this.readsOf(request)
+    if (request.obtainsTs === true) return (reads === this.reads ? this.fresh : reads).get(request, respond)
     this.read(request.at, respond, () => {
       if (rpc.waitsForCommits !== true || reads !== this.reads) return reads.get(request, respond)
       const waitMs = Math.min(readWaitMsMax, (deadlineOf(request.context, rpc) - rpc.arrivedAtMs) / 2)
       this.#readWaits.run(done => { reads.get(request, done) }, respond, rpc.arrivedAtMs + waitMs)
     })
+  }
+
+  scan(request: Requests['KvScan'], respond: Respond<'KvScan'>): void {
+    const reads = this.readsOf(request)
+    if (request.obtainsTs === true) return (reads === this.reads ? this.fresh : reads).scan(request, respond)
+    this.read(request.at, respond, () => { reads.scan(request, respond) })
   }
 
   readsOf({ context: { extras } }: { readonly context: RequestContext }): Pick<TxnReads, 'get' | 'scan' | 'openRanges'> {
@@ -272,6 +294,7 @@ class TxnService {
   }
 
   prewrite(request: Requests['KvPrewrite'], respond: Respond<'KvPrewrite'>, rpc: RpcHandlerContext): void {
+    if (request.obtainsTs === true) return this.#prewriteFresh({ ...request, obtainsTs: false }, respond, rpc)
     const nothing = { minCommitTs: tsZero, onePcCommitTs: tsZero }
     const isCalculated = request.tryOnePc || request.secondaries !== undefined
     const adapt: Adapt<typeof request> = (asked, { region, term }) => {
@@ -279,6 +302,16 @@ class TxnService {
       return rpc.takesNoFallback === true ? err({ kind: 'MaxTimestampNotSynced' }) : ok(inTwoPhases(asked))
     }
     this.write(prewrite, request, rpc, told(respond, nothing, value => value), isCalculated ? adapt : undefined)
+  }
+
+  /**
+   * The timestamp takes effect through max_ts. As `minCommitTs` it would give a repeated async-commit prewrite a higher commit timestamp
+   * than the one in its locks.
+   */
+  #prewriteFresh(request: Requests['KvPrewrite'], respond: Respond<'KvPrewrite'>, rpc: RpcHandlerContext): void {
+    this.obtained.obtain(now => {
+      this.prewrite(now === undefined ? inTwoPhases(request) : { ...request, maxCommitTs: tsZero }, respond, rpc)
+    })
   }
 
   /** A missing lock and record prove a failure only above the GC safe point. Below it, an earlier attempt may have committed. */

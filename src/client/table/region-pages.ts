@@ -76,7 +76,7 @@ export class RangeQueue {
 export async function* regionParts(run: Run, ranges: readonly EngineRange[], descending: boolean): AsyncGenerator<EngineRange[], void> {
   const { calls } = run.reads
   for (const queue = new RangeQueue(ranges, descending); !queue.isEmpty;) {
-    const part = queue.within((await calls.router.locate(queue.place, calls.settings('read', run.deadline()))).region)
+    const part = queue.within((await calls.router.locate(queue.place, run.reads.reading(run.deadline()))).region)
     queue.drop(part)
     yield part
   }

@@ -1,6 +1,6 @@
 import type { Env } from '../../common/env.js'
 import { tsLogicalBits } from '../../common/ids.js'
-import type { Ts } from '../../common/ids.js'
+import type { StoreId, Ts } from '../../common/ids.js'
 import { tsZero } from '../../common/ts-codec.js'
 import { PdUnavailableError } from '../../pd/api.js'
 import type { PdClient } from '../../pd/api.js'
@@ -8,13 +8,13 @@ import { engineKeyOf } from '../../rawkv/codec.js'
 import type { AbortWatch } from '../../transport/abort-watch.js'
 import type { GcStatus, RequestContext, Requests, Responses } from '../../wire/messages.js'
 import type { TxnRequests } from '../../wire/txn-messages.js'
-import type { Priority, ReadFrom } from '../arguments.js'
+import type { Priority } from '../arguments.js'
 import { Backoff } from '../backoff.js'
 import { Batch } from '../batch.js'
 import type { BatchShape } from '../batch.js'
 import { AbortedError, KarstError, PartialWriteError, PdUnreachableError, TimeoutError } from '../errors.js'
 import { outcomeError } from '../raw-scan.js'
-import type { Build, CallKind, CallSettings } from '../region-call.js'
+import type { Build, CallKind, CallSettings, ReadSource } from '../region-call.js'
 import type { Router } from '../router.js'
 import { Waits } from './waits.js'
 
@@ -36,11 +36,15 @@ export interface TxnParts {
   readonly router: Router
   readonly pd: PdClient
   readonly aborts: AbortWatch
+  /** Stores obtain timestamps even where that saves no time. */
+  readonly prefersStoreTimestamps?: boolean | undefined
 }
 
 /** A command waits for Raft, so it gets longer than a read before another peer is tried. All commands are safe to repeat. */
 const attemptMs = 3_000
 const recentMs = 1_000
+/** A store obtains the timestamp only if that saves this much, and a quarter of the client's round trip to PD. */
+const savingMsMin = 10
 const pdIsSilent = 'PD did not return a timestamp'
 /** Only these requests can decide a transaction, so only their unknown outcomes are tracked. The others are retried like reads. */
 const deciding: ReadonlySet<TxnRpc> = new Set<TxnRpc>(['KvPrewrite', 'KvCommit'])
@@ -68,6 +72,33 @@ export class TxnCalls {
   /** An estimate of PD's time, from the last timestamp. It is too low if there has been none, or if PD's clock has jumped since. */
   get about(): Ts { return this.#last + (BigInt(Math.floor(this.nowMs - this.#lastAtMs)) << tsLogicalBits) as Ts }
 
+  /** The time since the last timestamp arrived. */
+  get sampleAgeMs(): number { return this.#last === tsZero ? Infinity : this.nowMs - this.#lastAtMs }
+
+  /** Records a timestamp that PD has just issued. */
+  observe(ts: Ts): void {
+    if (ts <= this.#last) return
+    this.#last = ts
+    this.#lastAtMs = this.nowMs
+  }
+
+  /** Whether any store could save time by obtaining a timestamp. */
+  get isPdFar(): boolean { return (this.#parts.pd.path?.roundTripMs ?? 0) >= savingMsMin || this.#parts.prefersStoreTimestamps === true }
+
+  /** Whether this store gets a timestamp enough sooner than the client would. */
+  isShortcut(storeId: StoreId): boolean {
+    const [ownMs, storeMs] = [this.#parts.pd.path?.roundTripMs ?? 0, this.router.pool.pdRoundTripMs(storeId)]
+    return this.#parts.prefersStoreTimestamps === true ? storeMs < Infinity : ownMs - storeMs >= Math.max(savingMsMin, ownMs / 4)
+  }
+
+  /** Whether that holds for the leaders of all these wire keys, as far as the cache knows them. */
+  isShortcutFor(keys: readonly Uint8Array[]): boolean {
+    return this.isPdFar && keys.every(key => {
+      const leader = this.router.find({ key: engineKeyOf(key), isBefore: false })?.leader
+      return leader !== undefined && this.isShortcut(leader.storeId)
+    })
+  }
+
   /** `about`, from a timestamp that is at most a second old. */
   async recent(deadline: Deadline): Promise<Ts> {
     return this.#last !== tsZero && this.nowMs - this.#lastAtMs <= recentMs ? this.about : await this.timestamp(deadline)
@@ -86,13 +117,13 @@ export class TxnCalls {
   }
 
   /** @throws AbortedError, TimeoutError */
-  reading(deadline: Deadline, readFrom: ReadFrom | undefined, kind: CallKind = 'read'): CallSettings {
+  reading(deadline: Deadline, readFrom: ReadSource | undefined, kind: CallKind = 'read'): CallSettings {
     const settings = this.settings(kind, deadline)
     return readFrom === undefined ? settings : { ...settings, readFrom }
   }
 
   /** Sends a request to the region of the wire key `key`. */
-  ask<N extends TxnRpc>(name: N, key: Uint8Array, build: Build<N>, deadline: Deadline, readFrom?: ReadFrom): Promise<Responses[N]> {
+  ask<N extends TxnRpc>(name: N, key: Uint8Array, build: Build<N>, deadline: Deadline, readFrom?: ReadSource): Promise<Responses[N]> {
     return new Promise((resolve, reject) => {
       const settings = this.reading(deadline, readFrom, kindOf(name))
       this.router.request(name, { key: engineKeyOf(key), isBefore: false }, build, settings, outcome =>
@@ -101,7 +132,7 @@ export class TxnCalls {
   }
 
   /** Sends requests to the regions of many keys concurrently. Rejects with an unknown outcome if any, else with the first failure. */
-  async batch<N extends TxnRpc>(shape: BatchShape<N>, deadline: Deadline, readFrom?: ReadFrom): Promise<void> {
+  async batch<N extends TxnRpc>(shape: BatchShape<N>, deadline: Deadline, readFrom?: ReadSource): Promise<void> {
     try {
       await new Batch(this.router, shape, this.reading(deadline, readFrom, kindOf(shape.name))).run()
     } catch (error) {
@@ -128,10 +159,7 @@ export class TxnCalls {
     } catch (error) {
       ts = await this.#retryAtPd(error, 'no timestamp', () => this.#parts.pd.tso(1), deadline)
     }
-    if (ts > this.#last) {
-      this.#last = ts
-      this.#lastAtMs = this.nowMs
-    }
+    this.observe(ts)
     return ts
   }
 

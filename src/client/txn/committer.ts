@@ -1,4 +1,5 @@
 import { equalBytes } from '../../common/bytes.js'
+import { ts } from '../../common/ids.js'
 import type { Ts } from '../../common/ids.js'
 import type { KeyError, LockInfo } from '../../common/key-error.js'
 import { regionContains } from '../../common/region.js'
@@ -45,6 +46,8 @@ const togetherMax = 256
 /** Next to a larger value, the list of secondaries might not fit into the raft entry. */
 const asyncValueBytesMax = 4 << 20
 const afterwardsMsMin = 10_000
+/** As `maxCommitTs`, it makes a store that ignores `obtainsTs` fall back to two phases. */
+const tooLow = ts(1n)
 
 /**
  * Commits a transaction's writes atomically (Percolator §2.2, with TiKV's optimizations).
@@ -53,8 +56,10 @@ const afterwardsMsMin = 10_000
  *   async commit   timestamp ─▶ prewrite all: decided ─▶ commit all, in the background
  *   one phase      timestamp ─▶ prewrite the only region: decided, nothing is left to do
  *
- * A store may fall back to a slower mode. Every failure before the deciding request is sent is definite. After that, a failure
- * is a CommitUndeterminedError unless a store reports the outcome.
+ * Far from PD, the stores obtain the timestamp before a prewrite. A store may fall back to a slower mode.
+ *
+ * Every failure before the deciding request is sent is definite. After that, a failure is a CommitUndeterminedError unless a store
+ * reports the outcome.
  */
 export class Committer {
   readonly #parts: CommitParts
@@ -67,6 +72,8 @@ export class Committer {
   /** The keys to roll back on failure: all of them, unless fewer were certainly prewritten. */
   #prewritten: readonly Uint8Array[]
   #minCommitTs = tsZero
+  /** The stores obtain the timestamp that the commit must be above. */
+  #obtainsTs = false
   #onePcCommitTs = tsZero
   #asyncCommitTs = tsZero
   #isAsync: boolean
@@ -118,7 +125,9 @@ export class Committer {
   async #run(deadline: Deadline): Promise<Ts> {
     try {
       if (this.#isAsync || this.#tryOnePc) {
-        this.#minCommitTs = this.#plan.minCommitTs ?? tsNext(await this.#calls.timestamp(deadline))
+        this.#obtainsTs = this.#plan.minCommitTs === undefined && this.#calls.isShortcutFor(this.#locking)
+        if (this.#obtainsTs) this.#calls.router.counts.add('client_store_timestamps_total')
+        this.#minCommitTs = this.#plan.minCommitTs ?? tsNext(this.#obtainsTs ? this.#plan.startTs : await this.#calls.timestamp(deadline))
       } else this.#minCommitTs = tsNext(this.#plan.startTs)
       const refusal = await this.#prewrite(deadline)
       if (refusal !== undefined) return await this.#giveUp(refusal, deadline)
@@ -210,7 +219,7 @@ export class Committer {
     return {
       context, mutations, primary, startTs, forUpdateTs, tryOnePc, skipConstraintCheck: false, isRetryRequest: false, assertionLevel: 'Off',
       generation: 0n, lockTtl: ttlFrom(startedAtMs, this.#calls.nowMs, ttlMs), txnSize: BigInt(this.#locking.length),
-      minCommitTs: this.#minCommitTs, maxCommitTs: tsZero, txnSource: 0n,
+      minCommitTs: this.#minCommitTs, obtainsTs: this.#obtainsTs, maxCommitTs: this.#obtainsTs ? tooLow : tsZero, txnSource: 0n,
       waitMs: (this.#hotKeys?.size ?? 0) > 0 ? queueMsWithin(deadline, this.#calls.nowMs) : undefined,
       secondaries: tryOnePc || this.#secondaries === undefined ? undefined : hasPrimary ? this.#secondaries : [],
     }

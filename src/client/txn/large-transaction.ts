@@ -71,6 +71,8 @@ export class LargeTransaction {
   /** The smallest and largest wire keys flushed so far. */
   #first: Uint8Array = emptyBytes
   #last: Uint8Array = emptyBytes
+  /** The keys of a flush that was abandoned without a response, and may still lock them. */
+  #abandoned: readonly Uint8Array[] = []
   #failure: Error | undefined
   #end: TxnEnd | undefined
 
@@ -229,7 +231,10 @@ export class LargeTransaction {
           if (errors.length > 0) left.push(...part.map(at => round[at]!))
           return part.length
         },
-      }, deadline)
+      }, deadline).catch((error: unknown) => {
+        this.#abandoned = round.map(({ key }) => key)
+        throw error
+      })
       if (refusal !== undefined) throw txnErrorOf(refusal, startTs)
       hot = hotKeys.add(locks)?.key
       if (locks.length > 0) await resolver.clear(locks, deadline, backoff)
@@ -339,12 +344,12 @@ export class LargeTransaction {
     if (this.#generation === 0n) return
     const [startTs, primary] = [this.#startTs!, this.#primary!]
     await background.run(async () => {
-      if (commitTs === tsZero) {
-        const toRollback = (context: RequestContext, keys: readonly Uint8Array[]) => ({ context, startTs, keys })
-        await calls.each('KvBatchRollback', [primary], toRollback, calls.deadline(flushMs))
-      }
+      const rollBack = (all: readonly Uint8Array[]): Promise<void> =>
+        calls.each('KvBatchRollback', all, (context, keys) => ({ context, startTs, keys }), calls.deadline(flushMs))
+      if (commitTs === tsZero) await rollBack([primary])
       // A flush in progress could write locks into a region that was already resolved.
       await this.#flight
+      if (commitTs === tsZero) await rollBack(this.#abandoned)
       await this.#resolve(startTs, commitTs)
     })
   }

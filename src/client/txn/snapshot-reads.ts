@@ -1,22 +1,25 @@
 import { compareBytes } from '../../common/bytes.js'
+import { tsLogicalBits } from '../../common/ids.js'
 import type { Ts } from '../../common/ids.js'
 import type { KeyError } from '../../common/key-error.js'
 import { rowHeaderBytes } from '../../common/rows.js'
 import type { PackedRows, Row } from '../../common/rows.js'
 import { readU32 } from '../../common/u32.js'
 import { engineKeyOf, wirePrefixBytes } from '../../rawkv/codec.js'
-import type { Requests } from '../../wire/messages.js'
+import type { RequestContext, Requests, Responses } from '../../wire/messages.js'
 import type { ReadFrom } from '../arguments.js'
 import type { Backoff } from '../backoff.js'
 import { explaining } from '../explain.js'
 import type { Explained } from '../explain.js'
 import { outcomeError, ownValue } from '../raw-scan.js'
 import type { ReadOptions } from '../raw-client.js'
-import type { CallSettings } from '../region-call.js'
+import type { CallSettings, ReadSource } from '../region-call.js'
 import type { Route } from '../region-cache.js'
+import type { Place } from '../route-finder.js'
 import type { Deadline, TxnCalls } from './calls.js'
 import type { LockResolver, Passes } from './lock-resolver.js'
 import type { OwnWrite } from './own-writes.js'
+import { staleMsMin } from './stale-time.js'
 
 export interface PageRange {
   /** Engine keys; `end` is never empty. */
@@ -47,6 +50,10 @@ export interface ReadAccess {
 
 type ReadAt = Requests['KvGet']['at']
 
+export type Reads = Pick<SnapshotReads, 'get' | 'batchGet' | 'pages'>
+
+interface Page { readonly rows: Row[]; readonly resume: Uint8Array | undefined; readonly route: Route }
+
 /** Reads the data committed at a timestamp, resolving the locks in the way. It takes wire keys. */
 export class SnapshotReads implements Passes {
   readonly calls: TxnCalls
@@ -56,23 +63,30 @@ export class SnapshotReads implements Passes {
   committed: readonly Ts[] = []
 
   readonly #own: readonly Ts[]
-  readonly #from: ReadFrom | undefined
+  readonly #readFrom: ReadFrom | undefined
 
   constructor(calls: TxnCalls, resolver: LockResolver, ts: Ts, { isOwn = false, readFrom }: SnapshotSource = {}) {
     this.#own = isOwn ? [ts] : []
-    this.#from = readFrom
+    this.#readFrom = readFrom
     this.calls = calls
     this.#resolver = resolver
     this.ts = ts
   }
 
+  /** A client without any timestamp from PD may be cut off from it, and reads locally too. */
+  get #from(): ReadSource | undefined {
+    if (this.#readFrom !== 'nearest') return this.#readFrom
+    const { about, sampleAgeMs } = this.calls
+    return sampleAgeMs === Infinity || Number((about - this.ts) >> tsLogicalBits) >= staleMsMin ? 'local' : 'nearest'
+  }
+
   // hot path: bench txn
   async get(key: Uint8Array, deadline: Deadline, isExplained = false): Promise<Explained<Uint8Array | undefined>> {
     for (let backoff: Backoff | undefined; ; backoff ??= this.calls.backoff()) {
-      const { errors, rows, waterfall } = await this.calls.ask('KvGet', key,
+      const answer = await this.calls.ask('KvGet', key,
         context => ({ context: isExplained ? explaining(context) : context, at: this.readAt(), keys: [key] }), deadline, this.#from)
-      if (errors.length === 0) return { value: rows.length === 0 ? undefined : ownValue(rows.unpack()[0]!.value), waterfall }
-      await this.#resolver.pass(errors, this, deadline, backoff ?? this.calls.backoff())
+      if (answer.errors.length === 0) return foundIn(answer)
+      await this.#resolver.pass(answer.errors, this, deadline, backoff ?? this.calls.backoff())
     }
   }
 
@@ -101,11 +115,11 @@ export class SnapshotReads implements Passes {
     return values
   }
 
-  /** Rows of a range, page by page; keys without their prefix. No page is empty. */
-  async* pages(range: PageRange, deadline: () => Deadline): AsyncGenerator<Row[], void, undefined> {
+  /** Rows of a range, page by page; keys without their prefix. No page is empty. @param first  if it has been read already */
+  async* pages(range: PageRange, deadline: () => Deadline, first?: Page): AsyncGenerator<Row[], void, undefined> {
     let { start, end } = range
-    while (compareBytes(start, end) < 0) {
-      const { rows, resume, route } = await this.#page({ ...range, start, end }, deadline())
+    for (let page = first; compareBytes(start, end) < 0; page = undefined) {
+      const { rows, resume, route } = page ?? await this.#page({ ...range, start, end }, deadline())
       const { startKey, endKey } = route.region
       if (range.isReverse) end = resume ?? (compareBytes(startKey, start) > 0 ? startKey : start)
       else start = resume ?? (endKey.length > 0 && compareBytes(endKey, end) < 0 ? endKey : end)
@@ -113,18 +127,13 @@ export class SnapshotReads implements Passes {
     }
   }
 
-  async #page(
-    { start, end, isReverse, keysOnly, pageRows }: PageRange, deadline: Deadline,
-  ): Promise<{ readonly rows: Row[]; readonly resume: Uint8Array | undefined; readonly route: Route }> {
-    const place = { key: isReverse ? end : start, isBefore: isReverse }
-    const startIn = ({ region }: Route): Uint8Array => isReverse && compareBytes(region.startKey, start) > 0 ? region.startKey : start
+  async #page(range: PageRange, deadline: Deadline): Promise<Page> {
     for (const backoff = this.calls.backoff(); ;) {
-      const outcome = await this.calls.router.call('KvScan', place, (context, route) => ({
-        context, at: this.readAt(), start: startIn(route), end, isReverse, rowsMax: pageRows, keysOnly, sampleStep: 0,
-      }), this.calls.reading(deadline, this.#from))
+      const outcome = await this.calls.router.call('KvScan', placeOf(range),
+        (context, route) => scanRequest(context, route, this.readAt(), range), this.calls.reading(deadline, this.#from))
       if (outcome.kind !== 'done') throw outcomeError(outcome)
-      const { errors, rows, resume } = outcome.value
-      if (errors.length === 0) return { rows: rows.unpack(wirePrefixBytes), resume, route: outcome.route }
+      const { errors } = outcome.value
+      if (errors.length === 0) return pageOf(outcome.value, outcome.route)
       await this.#resolver.pass(errors, this, deadline, backoff)
     }
   }
@@ -146,6 +155,26 @@ export class SnapshotReads implements Passes {
 }
 
 const noBytes = (): number => 0
+
+export const foundIn = ({ rows, waterfall }: Responses['KvGet']): Explained<Uint8Array | undefined> =>
+  ({ value: rows.length === 0 ? undefined : ownValue(rows.unpack()[0]!.value), waterfall })
+
+/** The values of the first keys, as many as the response covers. */
+export function valuesIn({ rows, keysRead }: Responses['KvGet'], keys: readonly Uint8Array[]): (Uint8Array | undefined)[] {
+  const values = new Array<Uint8Array | undefined>(keysRead).fill(undefined)
+  fill(values, keys, [...values.keys()], rows)
+  return values
+}
+
+export const placeOf = ({ start, end, isReverse }: PageRange): Place => ({ key: isReverse ? end : start, isBefore: isReverse })
+
+export function scanRequest(context: RequestContext, { region }: Route, at: ReadAt, range: PageRange): Requests['KvScan'] {
+  const { end, isReverse, keysOnly, pageRows: rowsMax } = range
+  const start = isReverse && compareBytes(region.startKey, range.start) > 0 ? region.startKey : range.start
+  return { context, at, start, end, isReverse, rowsMax, keysOnly, sampleStep: 0 }
+}
+
+export const pageOf = ({ rows, resume }: Responses['KvScan'], route: Route): Page => ({ rows: rows.unpack(wirePrefixBytes), resume, route })
 
 /** Matches rows to keys. The rows are in request order, without the absent keys. */
 function fill(values: (Uint8Array | undefined)[], keys: readonly Uint8Array[], asked: readonly number[], { bytes }: PackedRows): void {

@@ -1,4 +1,3 @@
-import { tsLogicalBits, ts as toTs } from '../../common/ids.js'
 import type { Ts } from '../../common/ids.js'
 import type { Labels } from '../../common/labels.js'
 import type { Row } from '../../common/rows.js'
@@ -9,17 +8,20 @@ import { wantsExplanation } from '../explain.js'
 import type { Explained, ExplainOption } from '../explain.js'
 import type { ReadOptions } from '../raw-client.js'
 import type { Deadline, TxnCalls } from './calls.js'
+import { FirstRead } from './first-read.js'
 import { toTxnKey, toTxnRange } from './keys.js'
 import type { LockResolver } from './lock-resolver.js'
 import { toScanSettings, TxnScan } from './scan.js'
 import type { TxnScanOptions } from './scan.js'
 import { pageRange, SnapshotReads } from './snapshot-reads.js'
-import type { ReadAccess, SnapshotSource } from './snapshot-reads.js'
+import type { ReadAccess, Reads, SnapshotSource } from './snapshot-reads.js'
+import type { StaleTime } from './stale-time.js'
 
 /** What the transactions of one client share. */
 export interface TxnContext {
   readonly calls: TxnCalls
   readonly resolver: LockResolver
+  readonly staleTime: StaleTime
   readonly keyspace: number
   readonly timeoutMs: number
   readonly readFrom?: ReadFrom | undefined
@@ -33,8 +35,8 @@ export interface SnapshotOptions {
   /** The replica that serves reads without a lock. Default: the client's `readFrom`. */
   readonly readFrom?: ReadFrom
   /**
-   * Read the data as it was this many milliseconds ago (a stale read). From about 2 s on, followers serve such reads locally, even
-   * while the region has no leader.
+   * Read the data as it was this many milliseconds ago (a stale read). From 2 s on, followers serve such reads locally, even
+   * without a leader or PD: the time then counts from the client's last timestamp, on a monotonic clock.
    */
   readonly agoMs?: number
 }
@@ -73,6 +75,7 @@ export class Snapshot {
   readonly #source: SnapshotSource
   readonly #agoMs: number
   #reads: SnapshotReads | undefined
+  #hasRead = false
 
   /** @param ts  undefined: the time of the first read */
   constructor(context: TxnContext, ts: Ts | undefined, options: SnapshotOptions = {}) {
@@ -100,7 +103,7 @@ export class Snapshot {
     const wire = toTxnKey(this.#context.keyspace, key)
     const deadline = deadlineOf(this.#context, options)
     const isExplained = wantsExplanation(options)
-    const found = await (await this.#at(deadline)).get(wire, deadline, isExplained)
+    const found = await (await this.#reader(deadline)).get(wire, deadline, isExplained)
     return isExplained ? found : found.value
   }
 
@@ -109,7 +112,7 @@ export class Snapshot {
     checkList(keys, 'keys')
     const wire = keys.map(key => toTxnKey(this.#context.keyspace, key))
     const deadline = deadlineOf(this.#context, options)
-    return await (await this.#at(deadline)).batchGet(wire, deadline)
+    return await (await this.#reader(deadline)).batchGet(wire, deadline)
   }
 
   /** Scans in ascending key order: `for await (const { key, value } of snapshot.scan({ prefix: 'user/' }))`, or `.toArray()`. */
@@ -124,16 +127,26 @@ export class Snapshot {
     const asked = pageRange(toTxnRange(this.#context.keyspace, range), isReverse, keysOnly, Math.min(limit, pageRows))
     const deadline = (): Deadline => deadlineOf(this.#context, settings)
     const open = async (first: Deadline): Promise<AsyncIterable<Row[]>> =>
-      (await this.#at(first)).pages(asked, pageDeadlines(first, deadline))
+      (await this.#reader(first)).pages(asked, pageDeadlines(first, deadline))
     return new TxnScan(async function* pages() { yield* await open(deadline()) }, limit)
+  }
+
+  /** Only one read lets a store obtain the timestamp: concurrent ones would have to be repeated at the one that is adopted. */
+  #reader(deadline: Deadline): Reads | Promise<Reads> {
+    const { calls } = this.#context
+    if (this.#reads !== undefined || this.#hasRead || this.#agoMs > 0 || !calls.isPdFar) return this.#at(deadline)
+    this.#hasRead = true
+    return new FirstRead(calls, this.#source.readFrom, { adopt: ts => this.#adopt(ts), start: own => this.#at(own) })
   }
 
   /** Concurrent first reads each request a timestamp within their own deadline. The first to arrive is kept. */
   async #at(deadline: Deadline): Promise<SnapshotReads> {
     if (this.#reads !== undefined) return this.#reads
-    const { calls, resolver } = this.#context
-    const now = await calls.timestamp(deadline)
-    const ts = this.#agoMs === 0 ? now : toTs(now - (BigInt(this.#agoMs) << tsLogicalBits))
-    return this.#reads ??= new SnapshotReads(calls, resolver, ts, this.#source)
+    const { calls, staleTime } = this.#context
+    return this.#adopt(await (this.#agoMs === 0 ? calls.timestamp(deadline) : staleTime.ago(this.#agoMs, deadline)))
+  }
+
+  #adopt(ts: Ts): SnapshotReads {
+    return this.#reads ??= new SnapshotReads(this.#context.calls, this.#context.resolver, ts, this.#source)
   }
 }

@@ -2,11 +2,12 @@ import { compareBytes } from '../../common/bytes.js'
 import { timeoutMsMax, toTimeoutMs } from '../arguments.js'
 import { ClosedError } from '../errors.js'
 import type { KarstError } from '../errors.js'
+import type { Attempt } from './attempt.js'
 import type { Deadline } from './calls.js'
 import { RetryableTxnError, TxnEndedError, WriteConflictError } from './errors.js'
 import { toTxnKey } from './keys.js'
 import { Transaction } from './transaction.js'
-import type { Attempt, TxnServices } from './transaction.js'
+import type { TxnServices } from './transaction.js'
 import type { TransactOptions } from './txn-options.js'
 
 type Body<T> = (txn: Transaction) => Promise<T> | T

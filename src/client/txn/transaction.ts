@@ -11,12 +11,14 @@ import { wantsExplanation } from '../explain.js'
 import type { Explained, ExplainOption } from '../explain.js'
 import type { ReadOptions } from '../raw-client.js'
 import { Activity } from './activity.js'
+import type { Attempt } from './attempt.js'
 import type { Background } from './background.js'
 import type { Deadline } from './calls.js'
 import { Committer } from './committer.js'
 import { checkPut } from './entry-size.js'
 import { CommitUndeterminedError, DeadlockError, KeyExistsError, TxnEndedError, TxnLostError, userKey } from './errors.js'
 import type { TxnEnd } from './errors.js'
+import { FirstRead } from './first-read.js'
 import { committing } from './keeper.js'
 import type { Keeper, LockHolder, LockUser } from './keeper.js'
 import { toTxnKey, toTxnRange } from './keys.js'
@@ -29,28 +31,12 @@ import { withFirstRow } from './scan-starts.js'
 import { deadlineOf, pageDeadlines } from './snapshot.js'
 import type { TxnContext } from './snapshot.js'
 import { pageRange, SnapshotReads } from './snapshot-reads.js'
-import type { ReadAccess } from './snapshot-reads.js'
+import type { ReadAccess, Reads } from './snapshot-reads.js'
 import type { LockOptions, TxnOptions } from './txn-options.js'
 import { mutationOf, requiresAbsence, valueOf, WriteBuffer } from './write-buffer.js'
 import type { Entry, TakenLock } from './write-buffer.js'
 
 export type { LockOptions, TxnOptions } from './txn-options.js'
-
-/** The state that `transact` shares with the transaction of one attempt. The transaction sets the mutable fields. */
-export interface Attempt {
-  readonly count: number
-  /** The monotonic deadline of all attempts. */
-  readonly untilMs?: number
-  /** Sorted wire keys to lock before the first read, because an earlier attempt lost a write conflict. */
-  readonly contended: readonly Uint8Array[]
-  /** Why the transaction ended, if neither `commit` nor `rollback` ended it. */
-  interruption?: KarstError | undefined
-  pendingCommit?: Promise<unknown> | undefined
-  /** `commit` was called and has not definitely failed. */
-  mayBeCommitted?: boolean
-  /** The wire keys of a commit that failed. */
-  written?: readonly Uint8Array[]
-}
 
 export interface TxnServices extends TxnContext {
   readonly keeper: Keeper
@@ -92,6 +78,7 @@ export class Transaction {
   #readTs: Ts | undefined
   #starting: Promise<void> | undefined
   #reads: SnapshotReads | undefined
+  #hasRead = false
   #end: TxnEnd | undefined
   #locks: PessimisticLocks | undefined
   #kept: LockHolder | undefined
@@ -149,7 +136,8 @@ export class Transaction {
 
   async #get(key: Uint8Array, deadline: Deadline, isExplained = false): Promise<Explained<Uint8Array | undefined>> {
     const own = this.#buffer.get(key)
-    return own?.isKnown ? { value: valueOf(own), waterfall: undefined } : await (await this.#at(deadline)).get(key, deadline, isExplained)
+    if (own?.isKnown) return { value: valueOf(own), waterfall: undefined }
+    return await (await this.#reader(deadline)).get(key, deadline, isExplained)
   }
 
   /** @returns the values in the order of `keys`, with undefined for each missing key */
@@ -159,7 +147,7 @@ export class Transaction {
       const wire = keys.map(key => this.#key(key))
       const own = wire.map(key => this.#buffer.get(key))
       const asked = wire.filter((_, at) => !own[at]?.isKnown)
-      const values = asked.length === 0 ? [] : await (await this.#at(deadline)).batchGet(asked, deadline)
+      const values = asked.length === 0 ? [] : await (await this.#reader(deadline)).batchGet(asked, deadline)
       let next = 0
       return own.map(entry => entry?.isKnown ? valueOf(entry) : values[next++])
     })
@@ -177,7 +165,7 @@ export class Transaction {
       const runs = this.#buffer.runs()
       const { scan, onFirstRow } = this.#buffer.scanStarts.narrow(whole)
       const asked = pageRange(scan, isReverse, scan.keysOnly, pageRowsOf(runs, scan))
-      const pages = (await this.#at(first)).pages(asked, pageDeadlines(first, () => this.#deadline(settings)))
+      const pages = (await this.#reader(first)).pages(asked, pageDeadlines(first, () => this.#deadline(settings)))
       if (runs.length === 0) return this.#activity.pages(pages)
       const merged = overlaid(pages, runs, scan)
       return this.#activity.pages(this.#options.isolation === 'committed' ? merged : withFirstRow(merged, onFirstRow))
@@ -215,8 +203,10 @@ export class Transaction {
   async getForUpdate(key: TxnKeyInput, options?: LockOptions): Promise<Uint8Array | undefined> {
     return await this.#use(this.#withTimeToWait(options), async deadline => {
       const wire = this.#key(key)
-      await this.#lock([wire], deadline, options?.waitMs)
-      return (await this.#get(wire, deadline)).value
+      // An optimistic lock needs only the snapshot, which this read then takes.
+      const read = !this.#isPessimistic && this.#letsStoreStart ? this.#get(wire, deadline) : undefined
+      await this.#lock([wire], deadline, options?.waitMs, read)
+      return (await (read ?? this.#get(wire, deadline))).value
     })
   }
 
@@ -236,10 +226,11 @@ export class Transaction {
     return { ...options, timeoutMs: options?.timeoutMs ?? timeoutMs }
   }
 
-  #lock(keys: readonly Uint8Array[], deadline: Deadline, waitMs = deadline.timeoutMs): Promise<void> {
+  #lock(keys: readonly Uint8Array[], deadline: Deadline, waitMs = deadline.timeoutMs, firstRead?: Promise<unknown>): Promise<void> {
     const distinct = [...new Map(keys.map(key => [textKey(key), key])).values()]
     const locking = this.#isPessimistic ? this.#take(distinct, { deadline, waitMs, withValues: true })
-      : this.#at(deadline).then(() => { for (const key of distinct) this.#buffer.guard(key) })
+      : (firstRead?.then(() => this.#moment(deadline)) ?? this.#at(deadline))
+        .then(() => { for (const key of distinct) this.#buffer.guard(key) })
     const ended = locking.catch(() => undefined).then(() => { this.#locking.delete(ended) })
     this.#locking.add(ended)
     return locking
@@ -474,11 +465,32 @@ export class Transaction {
     this.#readTs = await this.#services.calls.timestamp(deadline)
   }
 
+  /** Whether a store may obtain the timestamp of the next read: of the first one, or with read committed of each. */
+  get #letsStoreStart(): boolean {
+    const needsTs = this.#options.isolation === 'committed' || (this.#startTs === undefined && !this.#hasRead)
+    return needsTs && this.#attempt.contended.length === 0 && this.#services.calls.isPdFar
+  }
+
+  #reader(deadline: Deadline): Reads | Promise<Reads> {
+    if (!this.#letsStoreStart) return this.#at(deadline)
+    this.#hasRead = true
+    return new FirstRead(this.#services.calls, this.#options.readFrom ?? this.#services.readFrom, {
+      start: own => this.#at(own),
+      adopt: ts => {
+        this.#readTs ??= this.#startTs ??= ts
+        return this.#readsAt(this.#options.isolation === 'committed' ? ts : this.#readTs)
+      },
+    })
+  }
+
   async #at(deadline: Deadline): Promise<SnapshotReads> {
-    const { calls, resolver } = this.#services
-    const source = { readFrom: this.#options.readFrom ?? this.#services.readFrom }
     const readTs = await this.#moment(deadline)
-    if (this.#options.isolation === 'committed') return new SnapshotReads(calls, resolver, await calls.timestamp(deadline), source)
-    return this.#reads ??= new SnapshotReads(calls, resolver, readTs, source)
+    return this.#readsAt(this.#options.isolation === 'committed' ? await this.#services.calls.timestamp(deadline) : readTs)
+  }
+
+  #readsAt(ts: Ts): SnapshotReads {
+    const { calls, resolver, readFrom } = this.#services
+    if (this.#reads?.ts !== ts) this.#reads = new SnapshotReads(calls, resolver, ts, { readFrom: this.#options.readFrom ?? readFrom })
+    return this.#reads
   }
 }

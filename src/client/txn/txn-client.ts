@@ -16,6 +16,7 @@ import type { LargeTxnOptions } from './large-transaction.js'
 import { LockResolver } from './lock-resolver.js'
 import { deadlineOf, Snapshot } from './snapshot.js'
 import type { SnapshotOptions, TxnContext } from './snapshot.js'
+import { StaleTime } from './stale-time.js'
 import { transact } from './transact.js'
 import { Transaction } from './transaction.js'
 import type { TxnServices } from './transaction.js'
@@ -44,7 +45,10 @@ export class TxnClient {
     const background = new Background()
     this.#env = parts.env
     const [resolver, keeper] = [new LockResolver(calls, background), new Keeper(calls)]
-    this.#services = { ...defaults, calls, background, resolver, keeper, slab: new ByteSlab(), isClosed: () => this.#isClosed }
+    this.#services = {
+      ...defaults, calls, background, resolver, keeper, staleTime: new StaleTime(calls), slab: new ByteSlab(),
+      isClosed: () => this.#isClosed,
+    }
     this.#feeds = new WatchFeeds(this.#services, new WatchBarrier(parts.env, parts.pd))
   }
 

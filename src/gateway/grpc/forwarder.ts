@@ -45,6 +45,11 @@ const lookUpMs = 1_000
 /** A known address is used at once, and checked again in the background after this long. */
 const knownMs = 10_000
 
+/** As in TiKV. Clients choose any reachable store, also one that is cut off from the target like themselves, and then try the next. */
+const connectMsMax = 3_000
+/** client-go reopens a failed stream at once, for as long as it runs, so a call to a target that is down must not fail faster. */
+const failMsMin = 250
+
 /** Relays calls to other stores, byte for byte. It connects only to addresses that stores have registered with PD. */
 export class Forwarder {
   readonly #env: Env
@@ -70,7 +75,7 @@ export class Forwarder {
     headers[':scheme'] = this.#tls === undefined ? 'http' : 'https'
     if (caller !== undefined) headers[callerHeader] = `${caller.role} ${Buffer.from(caller.commonName).toString('base64')}`
     const share = this.#calls.take(client)
-    const relay = new Relay(stream, () => { share?.change(-1) })
+    const relay = new Relay(this.#env, stream, () => { share?.change(-1) })
     const address = String(host)
     try {
       if (share === undefined) throw new CallError(Status.RESOURCE_EXHAUSTED, overQuota(client, 'forwarded calls', callsMax))
@@ -117,8 +122,14 @@ export class Forwarder {
       session.destroy()
       socket.destroy()
     })
+    const dialling = this.#env.setTimer(connectMsMax, () => {
+      session.destroy(new Error(`no response within ${connectMsMax} ms`))
+      socket.destroy()
+    })
+    session.once('remoteSettings', () => { dialling.cancel() })
     // Its streams report the error.
     session.on('error', () => {}).once('close', () => {
+      dialling.cancel()
       stopPinging()
       if (this.#sessions.get(address) === session) this.#sessions.delete(address)
     })
@@ -134,13 +145,15 @@ const unavailable = (address: string, cause: unknown): CallError =>
 
 /** Joins a client's stream to one that leads to the target store, with backpressure in both directions. */
 class Relay implements StreamListener {
+  readonly #env: Env
   readonly #client: Http2Stream
   readonly #onClosed: () => void
   /** Holds the start of the request until the target is known. */
   readonly #request = new PassThrough()
   #store: ClientHttp2Stream | undefined
 
-  constructor(client: Http2Stream, onClosed: () => void) {
+  constructor(env: Env, client: Http2Stream, onClosed: () => void) {
+    this.#env = env
     this.#client = client
     this.#onClosed = onClosed
     this.#request.on('drain', () => { client.setPaused(false) })
@@ -151,7 +164,11 @@ class Relay implements StreamListener {
     const client = this.#client
     let trailers: string | undefined
     let failure: unknown
-    const end = (): void => { endStream(client, trailers ?? unavailable(address, failure)) }
+    const failAtMs = this.#env.clock.monotonicMs() + failMsMin
+    const end = (): void => {
+      if (trailers !== undefined || client.isEnded) return endStream(client, trailers ?? unavailable(address, failure))
+      this.#env.setTimer(Math.max(0, failAtMs - this.#env.clock.monotonicMs()), () => { endStream(client, unavailable(address, failure)) })
+    }
     store.on('response', (response, flags) => { client.respond(packFields(response), (flags & constants.NGHTTP2_FLAG_END_STREAM) !== 0) })
     store.on('trailers', (received: IncomingHttpHeaders) => { trailers = packFields(received) }).on('error', error => { failure = error })
     store.on('data', (chunk: Buffer) => { if (client.write(chunk, 0)) store.pause() }).once('end', end).once('close', end)

@@ -29,6 +29,7 @@ import { regionQueries } from './pd-regions.js'
 import { queryRegionStream } from './query-region.js'
 import type { Sent } from '../grpc/proto-codec.js'
 import { tsoStream } from './tso-stream.js'
+import type { TsoSources } from './tso-stream.js'
 
 export interface PdGrpcOptions {
   readonly env: Env
@@ -38,6 +39,7 @@ export interface PdGrpcOptions {
   readonly etcd: EtcdMember
   /** This member's handler of timestamp requests. Default: all of them go through `client`. */
   readonly ownTso?: RpcHandler<'Tso'> | undefined
+  readonly pdFor?: TsoSources['pdFor']
   /** Returns a binary-protocol channel to a store. */
   readonly channel: (address: string) => RpcChannel
   /** The port that is served. It decides the key view, and the addresses that clients get. Default: extra. */
@@ -65,7 +67,7 @@ export function pdServices(options: PdGrpcOptions): { readonly server: GrpcServe
     ...scatterCalls(env, pd, () => api.keys()), ...barePdCalls(regionCalls(options, port), () => api.keys()),
     ...gcStateCalls(pd, () => readSavedSafePoint(access, etcdOptions)), ...globalConfigCalls(access),
   }, {
-    Tso: tsoStream({ env, pd, ownTso: options.ownTso }), QueryRegion: queryRegionStream(pd, () => api.keys()),
+    Tso: tsoStream({ env, pd, ownTso: options.ownTso, pdFor: options.pdFor }), QueryRegion: queryRegionStream(pd, () => api.keys()),
     ...globalConfigStreams(access),
   })
   const noNamespaces = (): { readonly header: Header } =>

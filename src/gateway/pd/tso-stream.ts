@@ -2,6 +2,8 @@ import type { Env } from '../../common/env.js'
 import type { ServerError } from '../../common/errors.js'
 import { physicalOf, tsLogicalBits } from '../../common/ids.js'
 import type { Ts } from '../../common/ids.js'
+import { isLimited } from '../../common/quota.js'
+import type { Identity } from '../../common/roles.js'
 import type { PdClient } from '../../pd/api.js'
 import type { RpcHandler } from '../../transport/api.js'
 import type { TsoRequest, TsoResponse } from '../generated/pdpb.js'
@@ -24,6 +26,8 @@ export interface TsoSources {
   readonly pd: PdClient
   /** This member's own handler. On the leader it saves a round trip through `pd`. */
   readonly ownTso?: RpcHandler<'Tso'> | undefined
+  /** A client whose requests the leader counts against the quota of this certificate. Default: `pd`. */
+  readonly pdFor?: ((identity: Identity) => PdClient) | undefined
 }
 
 /** The last timestamp of a batch. */
@@ -88,7 +92,6 @@ class TsoStream implements MessageReceiver {
     const { remote, identity } = this.#call
     ownTso({ count }, result => {
       if (result.ok) this.#respond(request, { physical: BigInt(result.value.physicalMs), logical: BigInt(result.value.logical) })
-      // Forwarding would run the request under this member's quota.
       else if (isThrottled(result.error)) this.#retry(request)
       else this.#forward(request)
     }, { remote, identity, role: 'client', nodeId: 0, features: 0n, arrivedAtMs: env.clock.monotonicMs() })
@@ -100,7 +103,9 @@ class TsoStream implements MessageReceiver {
   }
 
   #forward(request: TsoRequest): void {
-    fromLeader(this.#sources.pd, request.count).then(last => { this.#respond(request, last) }, (error: unknown) => { this.#fail(error) })
+    const { pd, pdFor } = this.#sources
+    const own = pd.clusterId !== 0n && isLimited(this.#call) ? pdFor?.(this.#call.identity!) : undefined
+    fromLeader(own ?? pd, request.count).then(last => { this.#respond(request, last) }, (error: unknown) => { this.#fail(error) })
   }
 
   #respond({ header, count }: TsoRequest, timestamp: Last): void {

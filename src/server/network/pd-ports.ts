@@ -54,7 +54,8 @@ export class PdPorts implements Pick<Network, 'listen'> {
   readonly #webSockets = new Set<WsListener>()
   readonly #opened = new OpenSet()
   #serving: { readonly status: StatusServer; readonly grpc: LazyGrpc } | undefined
-  #connection: Connection | undefined
+  /** By `forwardedFor`. The configuration lists the certificates below admin, which bounds their number. */
+  readonly #connections = new Map<string | undefined, Connection>()
   /** The advertised `--grpc-addr`; '': none. */
   extraAddress = ''
   extraUrls: MemberUrls | undefined
@@ -112,10 +113,12 @@ export class PdPorts implements Pick<Network, 'listen'> {
   }
 
   /** The gateway is a client of the PD leader. Under TLS it has the node's role, so the gRPC server checks the caller's role first. */
-  #connect({ name, clientAddresses: pdAddresses }: ServingMember): Connection {
+  #connect({ name, clientAddresses: pdAddresses }: ServingMember, forwardedFor?: string): Connection {
     const tls = this.#tls?.credentials
-    const options = { name, log: this.#log, pdAddresses, keyspace: metadataKeyspace, tls }
-    return this.#connection ??= this.#opened.keep(openConnection(options))
+    const options = { name, log: this.#log, pdAddresses, keyspace: metadataKeyspace, tls, forwardedFor }
+    const connection = this.#connections.get(forwardedFor) ?? this.#opened.keep(openConnection(options))
+    this.#connections.set(forwardedFor, connection)
+    return connection
   }
 
   #grpc(port: Port, member: ServingMember): LazyGrpc {
@@ -126,6 +129,7 @@ export class PdPorts implements Pick<Network, 'listen'> {
       const { client, channel } = this.#connect(member)
       return addDiagnostics(pdServices({
         env: this.#env, client, channel, name, port, etcd: node.etcd, ownTso: member.handlers.Tso, memberId: () => node.memberId,
+        pdFor: ({ role, commonName }) => this.#connect(member, `${role} ${commonName}`).pd,
         url: () => this.urlOf(port === 'standard' ? clientAddresses[0] ?? '' : this.extraAddress),
         ...(port === 'extra' && { memberUrls: this.extraUrls!.all }),
       }).server, member.diagnosed)

@@ -14,6 +14,7 @@ export const storeRequests = [
   'SplitRegion', 'TransferLeader', 'ListPeers', 'SnapshotBegin', 'SnapshotChunk', 'SnapshotEnd', 'WarmLog', 'Ping',
   'DelegateSnapshot',
   'CheckRegion', 'GetDigest', 'SurveyReplicas', 'Salvage', 'CompactRange', 'StoreVitals', 'KvIngest', 'RawIngest', 'RawExport',
+  'GetRegion', 'GetPreviousRegion',
 ] as const satisfies readonly RpcName[]
 /** The requests between PD members. */
 export const memberRequests = ['GreetMember', 'SyncRegions', 'SyncHeat', 'ForwardHttp'] as const satisfies readonly RpcName[]

@@ -7,7 +7,7 @@ import type { RpcName } from '../../wire/messages.js'
 const readOnly: ReadonlySet<RpcName> = new Set<RpcName>([
   'RawGet', 'RawBatchGet', 'RawScan', 'RawGetTtl', 'KvGet', 'KvScan', 'KvScanLock', 'KvBufferGet', 'KvInspect', 'KvReadIndex', 'KvWatch',
   'ListLockWaits', 'SurveyLocks', 'GetSafeTs', 'ListPeers', 'Ping', 'CheckRegion', 'GetDigest', 'SurveyReplicas', 'StoreVitals',
-  'RawExport',
+  'RawExport', 'GetRegion', 'GetPreviousRegion',
 ])
 
 /** An exception in the handler, or in sending its response, fails this request and leaves the store running. */

@@ -11,6 +11,7 @@ import type { StoreApi, TtlClock } from '../../store/api.js'
 import type { RpcHandlers } from '../../transport/api.js'
 import type { Txns } from '../../txn/txn-service.js'
 import { surveyLocks } from '../pd/lock-survey.js'
+import { localRoutes } from './local-routes.js'
 
 /** The most split keys in one SplitRegion request. */
 export const splitKeysMax = 1_024
@@ -23,9 +24,10 @@ export function storeHandlers(store: StoreApi, env: Env, txns: Txns, ttlClock?: 
     ...createRawHandlers(store, env, ttlClock),
     ...bulkRawHandlers(store),
     ...txns.handlers,
+    ...localRoutes(store),
     GetSafeTs: ({ start, end }, respond) => { respond(ok({ safeTs: lowestSafeTs(store, txns, start, end) })) },
     SurveyLocks: surveyLocks(store, env, txns),
-    Ping: (request, respond) => { respond(ok({ sentAtMs: request.sentAtMs, wallMs: env.clock.wallMs() })) },
+    Ping: (request, respond) => { respond(ok({ sentAtMs: request.sentAtMs, wallMs: env.clock.wallMs(), ...txns.pdView() })) },
     SplitRegion: ({ context, keys }, respond) => {
       const refusal = splitRefusal(keys)
       if (refusal !== undefined) respond(err(refusal))

@@ -1,5 +1,6 @@
 import { KarstClient } from '../../client/client.js'
 import type { ClientOptions } from '../../client/client.js'
+import type { OpenTunnel } from '../../client/detour.js'
 import { createPdClient } from '../../client/pd-client.js'
 import { AbortWatch } from '../../transport/abort-watch.js'
 import type { RpcChannel } from '../../transport/api.js'
@@ -8,7 +9,7 @@ import { protocolVersion } from '../../wire/messages.js'
 import type { Hello } from '../../wire/messages.js'
 import type { SimEnv } from '../sim-env.js'
 
-type Options = ClientOptions & { readonly pdTimeoutMs: number }
+type Options = ClientOptions & { readonly pdTimeoutMs: number; readonly prefersStoreTimestamps?: boolean }
 
 const hello = (): Hello => ({ protocolVersion, clusterId: 0n, role: 'client', nodeId: 0 })
 
@@ -23,9 +24,10 @@ export function channelsFrom(env: SimEnv): (address: string) => RpcChannel {
 
 /** Assembles the client library on a simulated machine, as `connect` does on a real one. */
 export function connectFrom(env: SimEnv, pdAddresses: readonly string[], options: Options): KarstClient {
-  const { pdTimeoutMs, ...rest } = options
+  const { pdTimeoutMs, prefersStoreTimestamps = false, ...rest } = options
   const aborts = new AbortWatch()
   const open = (address: string): RpcChannel => openChannel({ env, address, hello, aborts })
-  const pd = createPdClient({ env, addresses: pdAddresses, channelFor: open, deadlineMs: pdTimeoutMs })
-  return new KarstClient({ env, pd, openChannel: open, aborts }, rest)
+  const openTunnel: OpenTunnel = (address, forwardTo) => openChannel({ env, address, hello: () => ({ ...hello(), forwardTo }), aborts })
+  const pd = createPdClient({ env, addresses: pdAddresses, channelFor: open, openTunnel, deadlineMs: pdTimeoutMs })
+  return new KarstClient({ env, pd, openChannel: open, openTunnel, aborts, prefersStoreTimestamps }, rest)
 }

@@ -14,7 +14,8 @@ import { checkListAppend } from '../../verify/isolation/list-append.js'
 import { checkStoredVersions } from '../../verify/isolation/stored-versions.js'
 import type { StoredVersion } from '../../verify/isolation/stored-versions.js'
 import { TxnFailed, TxnRuleBroken } from '../../verify/transactions/api.js'
-import type { CheckedTxn } from '../../verify/transactions/api.js'
+import type { CheckedTxn, TxnSource } from '../../verify/transactions/api.js'
+import { librarySource } from '../../verify/transactions/library-client.js'
 import { RecordBook } from '../../verify/transactions/recorded-txn.js'
 import { TxnClient } from '../../verify/transactions/txn-client.js'
 import { SkewWorkload } from '../../verify/transactions/skew-workload.js'
@@ -27,6 +28,7 @@ import type { Hello } from '../../wire/messages.js'
 import { OracleFailure } from '../failure.js'
 import type { SimRandom } from '../random.js'
 import type { SimEnv, SimNode } from '../sim-env.js'
+import { connectFrom } from './connect-from.js'
 import type { Scene } from './scene.js'
 import type { LedRange, VersionBook } from './version-book.js'
 
@@ -45,7 +47,10 @@ class ClientDied extends Error {
   override readonly name = 'ClientDied'
 }
 
-interface Machine { readonly node: SimNode; readonly env: SimEnv; readonly client: TxnClient }
+/** The share of the workload's transactions that use the client library, with timestamps that stores obtain. */
+const libraryShare = 0.3
+
+interface Machine { readonly node: SimNode; readonly env: SimEnv; readonly client: TxnClient; readonly library: TxnSource }
 
 /** Gives each call its own process id, because an id must not be reused after an unknown outcome. */
 class LinesInOrder implements TxnHistory {
@@ -96,7 +101,9 @@ export class Transactions {
       env, pd, openChannel: open, aborts: new AbortWatch(), timeoutMs, lockTtlMs: world.plan.transactions.lockTtlMs,
       step: () => { this.#step() }, nap: () => this.#nap(env), onBroken: error => { this.#broken(error) },
     })
-    return { node, env, client }
+    const readFrom = this.#random.pick(['leader', 'leader', 'follower'] as const)!
+    const library = connectFrom(env, world.pdAddresses, { pdTimeoutMs: 3_000, timeoutMs, readFrom, prefersStoreTimestamps: true })
+    return { node, env, client, library: librarySource(library, Math.max(1_000, world.plan.transactions.lockTtlMs)) }
   }
 
   #step(): void {
@@ -165,7 +172,10 @@ export class Transactions {
     })
   }
 
-  #source(at: number): ReturnType<RecordBook['of']> { return this.#book.of(this.#clients[at]!.client) }
+  #source(at: number): TxnSource {
+    const { client, library } = this.#clients[at]!
+    return this.#book.of(this.#random.chance(libraryShare) ? library : client)
+  }
 
   #think(at: number): void {
     this.world.scheduler.after(this.#random.exponential(this.world.plan.transactions.thinkMs), () => {

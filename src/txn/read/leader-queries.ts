@@ -1,7 +1,7 @@
 import type { Env } from '../../common/env.js'
 import type { ServerError } from '../../common/errors.js'
 import { logIndex } from '../../common/ids.js'
-import type { RegionId, StoreId } from '../../common/ids.js'
+import type { RegionId, StoreId, Ts } from '../../common/ids.js'
 import type { KeyError } from '../../common/key-error.js'
 import type { PeerRef } from '../../common/region.js'
 import { err } from '../../common/result.js'
@@ -21,6 +21,8 @@ export interface ReadEnds {
   readonly refused: (error: Result<never, ServerError>) => void
   readonly blocked: (errors: readonly KeyError[]) => void
   readonly seen: (view: RegionView) => void
+  /** If set, the leader obtains the read's timestamp. Called before `blocked` or `seen`, or instead of them with undefined. */
+  readonly obtained?: ((ts: Ts | undefined) => void) | undefined
 }
 
 interface Asking {
@@ -57,6 +59,7 @@ export class LeaderQueries {
     const leader = this.#store.leaderOf(context, range)
     if (!leader.ok) ends.refused(leader)
     else if (leader.value === undefined) return false
+    else if (ends.obtained !== undefined) this.#send([{ context, range, leader: leader.value, read, ends }])
     else if (this.#asking.push({ context, range, leader: leader.value, read, ends }) === 1) this.#env.defer(this.#askAll)
     return true
   }
@@ -78,20 +81,23 @@ export class LeaderQueries {
 
   /** Sends one query. The reads passed the local checks in the same turn, so they have the same epoch and leader. */
   #send(together: readonly Asking[]): void {
-    const { context: { regionId, epoch }, leader } = together[0]!
+    const { context: { regionId, epoch }, leader, ends: { obtained } } = together[0]!
     const refuse = (reason: string): void => { for (const { ends } of together) ends.refused(notReady(regionId, reason)) }
     const channel = this.#channelTo(leader.storeId)
     if (channel === undefined) return refuse(`the address of the leader's store ${leader.storeId} is unknown`)
     const context = { regionId, epoch, peerId: leader.peerId, timeoutMs: askMsMax }
     const reads = together.map(({ read }) => read)
-    channel.send('KvReadIndex', { context, reads }, { timeoutMs: askMsMax }, (answer: CallResult<'KvReadIndex'>) => {
+    const obtainsTs = obtained !== undefined
+    channel.send('KvReadIndex', { context, reads, obtainsTs }, { timeoutMs: askMsMax }, (answer: CallResult<'KvReadIndex'>) => {
       if (!answer.answered) return refuse(`the leader on store ${leader.storeId} is not responding`)
       if (!answer.result.ok) {
         const { error } = answer.result
         for (const { ends } of together) ends.refused(isForClient(error) ? err(error) : notReady(regionId, `the leader sent ${error.kind}`))
         return
       }
-      const { index, blocked } = answer.result.value
+      const { index, blocked, readTs } = answer.result.value
+      obtained?.(readTs)
+      if (obtained !== undefined && readTs === undefined) return
       const errors = new Map(blocked.map(one => [one.at, one.errors]))
       for (const [at, one] of together.entries()) {
         const met = errors.get(at)

@@ -1,16 +1,21 @@
 import { equalBytes } from '../../common/bytes.js'
+import type { ServerError } from '../../common/errors.js'
+import type { Ts } from '../../common/ids.js'
 import { rangeOfKeys, singleKey, wholeRegion } from '../../common/key-range.js'
 import { limits } from '../../common/limits.js'
 import { encodeBytes } from '../../common/memcomparable.js'
 import { endWithin } from '../../common/region.js'
 import { Stage } from '../../common/request-trace.js'
 import { err, ok } from '../../common/result.js'
+import type { Result } from '../../common/result.js'
 import { packedRows } from '../../mvcc/packed-read.js'
 import { getRead } from '../../mvcc/read.js'
 import type { ReadAt } from '../../mvcc/read.js'
 import type { KeyRange, RegionStore, RegionView } from '../../store/api.js'
 import type { RequestContext, Requests, RpcName, RpcResult } from '../../wire/messages.js'
 import type { RangeRead, RangeReadOutcomes } from '../api.js'
+import { noGet, noScan, withReadTs } from './fresh-reads.js'
+import type { FreshReads } from './fresh-reads.js'
 import type { LeaderQueries, ReadEnds, ReplicaRead } from './leader-queries.js'
 import { checkBounds, checkKeys, checkRows } from '../limits.js'
 import { serveRows } from './records.js'
@@ -25,12 +30,26 @@ const ofReplica = (at: ReadAt): ReadAt => ({ ...at, isReplicaRead: true })
 /** At or below the safe timestamp, locks can be ignored, because their transactions will commit above it. */
 const ofSafe = (at: ReadAt): ReadAt => at.isolation === 'SI' ? { ...at, isolation: 'RC' } : at
 
+/** For a read that sets `obtainsTs`: adds the timestamp to its response, or responds with `nothing` if the leader obtains none. */
+function stamping<Value>(
+  { obtainsTs }: Requests['KvGet' | 'KvScan'], reply: (result: Result<Value, ServerError>) => void, nothing: NoInfer<Value>,
+): { readonly respond: typeof reply; readonly obtained: ReadEnds['obtained'] } {
+  if (obtainsTs !== true) return { respond: reply, obtained: undefined }
+  let readTs: Ts | undefined
+  const obtained = (ts: Ts | undefined): void => {
+    readTs = ts
+    if (ts === undefined) reply(ok(nothing))
+  }
+  return { respond: withReadTs(reply, () => readTs), obtained }
+}
+
 interface Asked {
   readonly range: KeyRange
   readonly read: ReplicaRead
   readonly refused: ReadEnds['refused']
   readonly blocked: ReadEnds['blocked']
   readonly answer: (view: RegionView, at: ReadAt) => void
+  readonly obtained?: ReadEnds['obtained']
 }
 
 /**
@@ -40,18 +59,21 @@ interface Asked {
 export class ReplicaReads {
   readonly #store: RegionStore
   readonly #reads: TxnReads
+  readonly #fresh: FreshReads
   readonly #safe: SafeTs
   readonly #leader: LeaderQueries
 
-  constructor(store: RegionStore, reads: TxnReads, safe: SafeTs, leader: LeaderQueries) {
+  constructor(store: RegionStore, reads: TxnReads, fresh: FreshReads, safe: SafeTs, leader: LeaderQueries) {
     this.#store = store
     this.#reads = reads
+    this.#fresh = fresh
     this.#safe = safe
     this.#leader = leader
   }
 
   /** @returns false if this store is the leader, and the caller should serve an ordinary read */
-  #serve(context: RequestContext, { range, read, refused, blocked, answer }: Asked): boolean {
+  #serve(context: RequestContext, { range, read, refused, blocked, answer, obtained }: Asked): boolean {
+    if (obtained !== undefined) return this.#serveFresh(context, { range, read, refused, blocked, answer }, obtained)
     const { regionId, peerId, extras } = context
     const seen = (view: RegionView, at: ReadAt): void => {
       const tooOld = this.#reads.tooOld(read.at)
@@ -74,36 +96,56 @@ export class ReplicaReads {
     return this.#leader.ask(context, range, read, { refused, blocked, seen: view => { seen(view, read.at) } })
   }
 
-  get(request: Requests['KvGet'], respond: Respond<'KvGet'>): void {
+  /** The leader obtains the timestamp together with the read index, so the read takes one round trip to it. */
+  #serveFresh(context: RequestContext, { range, read, refused, blocked, answer }: Asked, obtained: (ts: Ts | undefined) => void): boolean {
+    let { at } = read
+    context.trace?.enter(Stage.confirm)
+    return this.#leader.ask(context, range, read, {
+      refused, blocked,
+      obtained: ts => {
+        if (ts !== undefined) at = { ...at, ts }
+        obtained(ts)
+      },
+      seen: view => {
+        const tooOld = this.#reads.tooOld(at)
+        if (tooOld === undefined) answer(view, at)
+        else refused(tooOld)
+      },
+    })
+  }
+
+  get(request: Requests['KvGet'], reply: Respond<'KvGet'>): void {
+    const { respond, obtained } = stamping(request, reply, noGet)
     const { context, keys } = request
     const refusal = checkKeys(keys)
     if (refusal !== undefined) return respond(err(refusal))
     const engineKeys = keys.map(encodeBytes)
     const at = ofReplica(request.at)
     const isServed = this.#serve(context, {
-      range: rangeOfKeys(engineKeys), read: { at, keys: engineKeys, isRange: false }, refused: respond,
+      range: rangeOfKeys(engineKeys), read: { at, keys: engineKeys, isRange: false }, refused: respond, obtained,
       blocked: errors => {
         // Return only the keys before the first locked one, because a key without a row or an error counts as absent.
         const [error] = errors
         const free = error?.kind === 'Locked' ? keys.findIndex(key => equalBytes(key, error.lock.key)) : 0
-        if (free > 0) this.get({ ...request, keys: keys.slice(0, free) }, respond)
+        if (free > 0) this.get({ ...request, keys: keys.slice(0, free) }, reply)
         else respond(ok({ ...nothingRead, errors, keysRead: 1 }))
       },
       answer: (view, seenAt) => { serveRows(view, packedRows(getRead(seenAt, keys, limits.responseBytesMax)), respond) },
     })
-    if (!isServed) this.#reads.get(request, respond)
+    if (!isServed) (obtained === undefined ? this.#reads : this.#fresh).get(request, reply)
   }
 
-  scan(request: Requests['KvScan'], respond: Respond<'KvScan'>): void {
+  scan(request: Requests['KvScan'], reply: Respond<'KvScan'>): void {
+    const { respond, obtained } = stamping(request, reply, noScan)
     const { context, start, end, isReverse, rowsMax } = request
     const refusal = checkBounds(start, end) ?? checkRows(rowsMax)
     if (refusal !== undefined) return respond(err(refusal))
     const isServed = this.#serve(context, {
-      range: singleKey(start), read: { at: ofReplica(request.at), keys: [start, end], isRange: true }, refused: respond,
+      range: singleKey(start), read: { at: ofReplica(request.at), keys: [start, end], isRange: true }, refused: respond, obtained,
       blocked: errors => { respond(ok({ ...nothingRead, errors, resume: isReverse ? end : start })) },
       answer: (view, seenAt) => { serveRows(view, packedRows(scanRead(request, seenAt, endWithin(end, view.region))), respond) },
     })
-    if (!isServed) this.#reads.scan(request, respond)
+    if (!isServed) (obtained === undefined ? this.#reads : this.#fresh).scan(request, reply)
   }
 
   /** The leader checks its memory locks from the start of the first range to the end of the last. */

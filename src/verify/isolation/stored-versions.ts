@@ -22,6 +22,7 @@ export function checkStoredVersions(stored: readonly StoredVersion[], records: r
   const below = (key: string, ts: Ts, isIncluded: boolean): string | undefined =>
     byKey.get(key)?.findLast(({ commitTs }) => isIncluded ? commitTs <= ts : commitTs < ts)?.value
   for (const { startTs, mode, floorTs, reads, writes, fate } of records) {
+    if (startTs === 0n) continue
     const say = (kind: string, text: string): void => { findings.push({ kind, text: `${kind}: ${mode} transaction ${startTs} ${text}` }) }
     const own = byTxn.get(startTs) ?? []
     const commitTs = own[0]?.commitTs

@@ -3,6 +3,7 @@ import type { CheckedTxn, Fate, TxnOptions, TxnSource } from './api.js'
 
 /** Everything that a client saw of one transaction, for comparison with the stored versions. */
 export interface TxnRecord {
+  /** 0 if the client library failed before it had one. */
   readonly startTs: Ts
   readonly mode: string
   /** The highest commit timestamp acknowledged to any client before this transaction began. */
@@ -25,10 +26,10 @@ export class RecordBook {
     const floorTs = this.#floorTs
     const txn = await source.begin(options)
     const mode = `${options.isPessimistic ? 'pessimistic ' : ''}${options.mode}`
-    const record: TxnRecord = { startTs: txn.startTs, mode, floorTs, reads: [], writes: new Map(), fate: undefined }
+    const record: TxnRecord = { get startTs() { return txn.startTs }, mode, floorTs, reads: [], writes: new Map(), fate: undefined }
     this.records.push(record)
     return {
-      startTs: txn.startTs,
+      get startTs() { return txn.startTs },
       get: async keys => {
         const values = await txn.get(keys)
         for (const key of keys) record.reads.push({ key, value: values.get(key), isLocked: false })

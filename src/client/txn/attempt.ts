@@ -1,0 +1,17 @@
+import type { KarstError } from '../errors.js'
+
+/** The state that `transact` shares with the transaction of one attempt. The transaction sets the mutable fields. */
+export interface Attempt {
+  readonly count: number
+  /** The monotonic deadline of all attempts. */
+  readonly untilMs?: number
+  /** Sorted wire keys to lock before the first read, because an earlier attempt lost a write conflict. */
+  readonly contended: readonly Uint8Array[]
+  /** Why the transaction ended, if neither `commit` nor `rollback` ended it. */
+  interruption?: KarstError | undefined
+  pendingCommit?: Promise<unknown> | undefined
+  /** `commit` was called and has not definitely failed. */
+  mayBeCommitted?: boolean
+  /** The wire keys of a commit that failed. */
+  written?: readonly Uint8Array[]
+}
