@@ -19,13 +19,14 @@ t.test('the drill passes without a bug, and every bug fits the sources', async t
   t.same(plants.flatMap(({ mistakes }) => mistakes), [])
 })
 
-t.test('the drill catches the bugs', async t => {
+// A build for each bug takes a second.
+if (isLong) t.test('the drill catches the bugs', async t => {
   // Inside the checkout, where a bundle finds its packages.
   const parent = fileURLToPath(new URL('../../plants', import.meta.url))
   mkdirSync(parent, { recursive: true })
   const folder = mkdtempSync(join(parent, 'drill-'))
   t.teardown(() => { rmSync(folder, { recursive: true, force: true }) })
-  for (const plant of plants.filter(({ name }) => isLong || name === 'obtained-under-way')) {
+  for (const plant of plants) {
     const bundle = join(folder, `${plant.name}.js`)
     await tools.buildPlanted(plant, bundle)
     const planted = await import(pathToFileURL(bundle).href) as { readonly runSeed: typeof runSeed }

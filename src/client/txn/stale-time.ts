@@ -47,7 +47,7 @@ export class StaleTime {
       this.#borrowed = { ts, atMs: calls.nowMs }
       return 'store'
     }
-    if (this.#ageMs < Infinity) return 'estimate'
+    if (this.#ageMs < Infinity) return calls.sampleAgeMs < renewMs ? 'pd' : 'estimate'
     await fromPd
     return 'pd'
   }

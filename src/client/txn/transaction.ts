@@ -344,7 +344,7 @@ export class Transaction {
         void this.#leave('committed')
         return this.#startTs ?? tsZero
       }
-      const isFresh = this.#startTs === undefined
+      const isFresh = this.#startTs === undefined && !this.#hasRead
       const startTs = await this.#start(deadline)
       if (this.#attempt.contended.length > 0) await this.#moment(deadline)
       if (this.#kept !== undefined) await this.#lockWritten(written, deadline)

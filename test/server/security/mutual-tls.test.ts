@@ -1,18 +1,28 @@
+import { randomBytes } from 'node:crypto'
 import { join } from 'node:path'
 import t from 'tap'
 import { InvalidArgumentError, PermissionDeniedError } from '../../../src/client/errors.js'
+import { openTable } from '../../../src/client/table/index.js'
 import { emptyBytes, fromUtf8, utf8 } from '../../../src/common/bytes.js'
+import { storeId } from '../../../src/common/ids.js'
 import type * as pdpb from '../../../src/gateway/generated/pdpb.js'
 import type { BatchCommandsResponse } from '../../../src/gateway/generated/tikvpb.js'
 import { Status } from '../../../src/gateway/grpc/call.js'
+import { engineKeyOf, wireKey } from '../../../src/rawkv/codec.js'
 import { startCluster } from '../../../src/server/cluster.js'
 import { clientTls, connect, openConnection } from '../../../src/server/connection.js'
 import { createClusterSecretFile, readClusterSecret } from '../../../src/server/network/cluster-secret.js'
 import { TestAuthority } from '../../../src/server/network/test-authority.js'
+import type { CertificateFiles } from '../../../src/server/network/test-authority.js'
+import { openClientEnv } from '../../../src/server/process/client-env.js'
 import { noLog } from '../../../src/server/process/logging.js'
+import type { RpcChannel } from '../../../src/transport/api.js'
+import { openChannel } from '../../../src/transport/rpc-channel.js'
 import { patienceMs, waitFor } from '../../../src/verify/waiting.js'
+import type { Hello } from '../../../src/wire/messages.js'
 import { folder } from '../../cli/kit.js'
 import { useSteadyClock } from '../../steady-clock.js'
+import { hello } from '../../transport/real.js'
 import { grpc, http, pemOf, recordedLog, roleKeys } from './kit.js'
 import type { As } from './kit.js'
 
@@ -216,4 +226,79 @@ t.test('metrics show the expiry and count refusals', async t => {
     t.match(body, /^# HELP karst_tls_denied_requests_total Requests denied/m)
   }
   t.match((await http(reader, store.statusAddress, '/status')).body, /"library": ?"ws"/)
+})
+
+const client = cluster.client()
+const patient = { timeoutMs: patienceMs }
+
+function open(as: CertificateFiles, address: string, more: Partial<Hello>): RpcChannel {
+  const machine = openClientEnv({ name: 'test', log: noLog, tls: clientTls(as) })
+  t.teardown(machine.close)
+  return openChannel({ env: machine.env, address, hello: () => ({ ...hello('client'), clusterId: 0n, ...more }) })
+}
+
+t.test('a relayed connection has the rights of its client, and carries large values', async t => {
+  await cluster.settled()
+  const key = wireKey(0, utf8('key'))
+  const { region: { regionId, epoch }, leader } = await waitFor('a leader', patienceMs, async () => {
+    const route = await client.pd.getRegion(engineKeyOf(key))
+    return route?.leader && route
+  })
+  const context = { regionId, epoch, peerId: leader!.peerId, ...patient }
+  const forwardTo = cluster.stores.find(one => one.storeId === leader!.storeId)!.address
+  const via = cluster.stores.find(one => one.address !== forwardTo)!
+  const put = { context, key, value: randomBytes(2 << 20), ttlSeconds: 0 }
+  const denied = (name: string): object => ({ result: { error: { kind: 'PermissionDenied', reason: new RegExp(`"${name}"`) } } })
+
+  const writing = open(writer, via.address, { forwardTo })
+  t.match(await writing.call('RawPut', put, patient), { result: { ok: true } })
+  t.match(await writing.call('RawPut', { ...put, key: wireKey(0xffffff, utf8('karst-x')), value: key }, patient), denied('writer'))
+  const reading = open(reader, via.address, { forwardTo, forwardedFor: 'admin node' })
+  t.match(await reading.call('RawDelete', { context, key }, patient), denied('reader'))
+  t.match(await open(reader, forwardTo, { forwardedFor: 'admin node' }).call('RawDelete', { context, key }, patient), denied('reader'))
+  for (const answer of await Promise.all([1, 2, 3, 4].map(() => reading.call('RawGet', { context, key }, patient)))) {
+    t.ok(answer.answered && answer.result.ok && put.value.equals(answer.result.value.value!))
+  }
+
+  for (const other of [via.address, via.statusAddress]) {
+    t.match(await open(writer, via.address, { forwardTo: other }).call('Ping', { sentAtMs: 0 }, patient),
+      { failure: { sent: false, reason: /cannot forward to/ } })
+  }
+  const tunnels = async (): Promise<string | undefined> =>
+    /^karst_transport_tunnels\b\S* (\d+)/m.exec((await http(node, via.statusAddress, '/metrics')).body)?.[1]
+  t.equal(await tunnels(), '2')
+  for (const channel of [writing, reading]) channel.close()
+  await waitFor('the tunnels are closed', patienceMs, async () => await tunnels() === '0' || undefined)
+})
+
+t.test('gRPC: every member serves timestamps that are addressed to the leader', async t => {
+  const headers = { 'pd-forwarded-host': members.find(member => member.isLeader)!.clientUrls[0]! }
+  for (const address of cluster.pdAddresses) {
+    await grpc(reader, address, 'pdpb.PD/GetMembers', {}, headers)
+    t.match(await grpc(reader, address, 'pdpb.PD/Tso', { count: 3 }, headers), { code: Status.OK, response: { count: 3 } })
+  }
+})
+
+// This one comes last, because it stops most of the cluster.
+t.test('a zone that is alone serves stale table queries to a client that has no route and no time yet', async t => {
+  const table = await openTable(client, { name: 'seats', columns: { id: 'integer' }, primaryKey: ['id'] })
+  await client.transact(txn => table.insert(txn, [{ id: 1 }, { id: 2 }]))
+  const [writtenTs, writtenAtMs] = [await client.pd.tso(1), performance.now()]
+  await client.pd.setStoreLabels(storeId(cluster.stores[2]!.storeId), { zone: 'c' })
+  const { client: local, channel } = cluster.connection({ labels: { zone: 'c' } })
+  await local.warmUp()
+  const everything = { start: new Uint8Array(), end: new Uint8Array() }
+  await waitFor('a safe timestamp', patienceMs, async () => {
+    const answer = await channel(cluster.stores[2]!.address).call('GetSafeTs', everything, patient)
+    return (answer.answered && answer.result.ok && answer.result.value.safeTs > writtenTs + (1_000n << 18n)) || undefined
+  })
+  await Promise.all([cluster.killStore(0), cluster.killStore(1)])
+  await Promise.all(members.map((_, at) => cluster.stopPd(at)))
+  const rows = await waitFor('the rows', patienceMs, async () => {
+    // The read lands shortly after the write, however slow the machine is.
+    const agoMs = Math.floor(performance.now() - writtenAtMs - 800)
+    return agoMs < 2_000 ? undefined : await table.query(local.snapshot(undefined, { agoMs, readFrom: 'nearest' })).toArray()
+  })
+  t.same(rows, [{ id: 1 }, { id: 2 }])
+  t.match(local.metrics(), { 'client_stale_snapshots_total{clock="store"}': 1, client_local_routes_total: 1 })
 })
