@@ -83,8 +83,8 @@ interface RaftLog {
 
 declare const faults: readonly ["kill", "pause", "slow", "cut"];
 type Fault = (typeof faults)[number];
-/** Faults and `heal` take a store id; the other actions take a region id. */
-declare const actions: readonly ["kill", "pause", "slow", "cut", "heal", "split", "scatter"];
+/** Faults and `heal` take a store id, `split` and `scatter` a region id, and the others the id of a `PlaygroundZone`. */
+declare const actions: readonly ["kill", "pause", "slow", "cut", "heal", "split", "scatter", "cut-zone", "heal-zone"];
 interface Action {
     readonly action: (typeof actions)[number];
     readonly id: number;
@@ -93,6 +93,13 @@ interface Note {
     readonly atMs: number;
     readonly text: string;
 }
+interface PlaygroundZone {
+    readonly id: number;
+    readonly name: string;
+    readonly isCutOff: boolean;
+    /** The URL of the dashboard on a PD member of this zone. */
+    readonly dashboard: string;
+}
 interface PlaygroundState {
     /** The faults that this playground can inject. */
     readonly faults: readonly Fault[];
@@ -100,6 +107,8 @@ interface PlaygroundState {
         readonly storeId: number;
         readonly fault: Fault | null;
     }[];
+    /** Only with `--geo`. */
+    readonly zones?: readonly PlaygroundZone[];
     /** The current `--demo` scene, or empty. */
     readonly scene: string;
     /** The most recent actions. */

@@ -357,93 +357,6 @@ type Result<T, E> = {
     readonly error: E;
 };
 
-/** A Raft node id is a peer id. 0 means none. */
-type NodeId = PeerId;
-declare const EntryType: {
-    readonly Normal: 0;
-    readonly ConfChange: 1;
-    readonly ConfChangeV2: 2;
-};
-type EntryType = (typeof EntryType)[keyof typeof EntryType];
-/** `data` is opaque to raft. For ConfChange and ConfChangeV2 it is encodeConfChange / encodeConfChangeV2. */
-interface Entry {
-    readonly term: Term;
-    readonly index: LogIndex;
-    readonly type: EntryType;
-    readonly data: Uint8Array;
-}
-/** Must be durable before any message that depends on it is sent (Raft paper, figure 2, "persistent state"). */
-interface HardState {
-    readonly term: Term;
-    readonly vote: NodeId;
-    readonly commit: LogIndex;
-}
-interface ConfState {
-    readonly voters: readonly NodeId[];
-    readonly learners: readonly NodeId[];
-    readonly votersOutgoing: readonly NodeId[];
-    readonly learnersNext: readonly NodeId[];
-    readonly autoLeave: boolean;
-}
-interface RaftSnapshotMeta {
-    readonly index: LogIndex;
-    readonly term: Term;
-    readonly confState: ConfState;
-}
-/** `data` is opaque to Raft. A store uses it to identify a snapshot stream; it does not hold the rows. */
-interface RaftSnapshot {
-    readonly meta: RaftSnapshotMeta;
-    readonly data: Uint8Array;
-}
-/** The numbers are those of etcd's raftpb.MessageType, so that etcd's data-driven tests print the same output. */
-declare const MessageType: {
-    readonly Hup: 0;
-    readonly Beat: 1;
-    readonly Propose: 2;
-    readonly Append: 3;
-    readonly AppendResponse: 4;
-    readonly Vote: 5;
-    readonly VoteResponse: 6;
-    readonly Snapshot: 7;
-    readonly Heartbeat: 8;
-    readonly HeartbeatResponse: 9;
-    readonly Unreachable: 10;
-    readonly SnapshotStatus: 11;
-    readonly CheckQuorum: 12;
-    readonly TransferLeader: 13;
-    readonly TimeoutNow: 14;
-    readonly ReadIndex: 15;
-    readonly ReadIndexResponse: 16;
-    readonly PreVote: 17;
-    readonly PreVoteResponse: 18;
-    readonly StorageAppend: 19;
-    readonly StorageAppendResponse: 20;
-    readonly StorageApply: 21;
-    readonly StorageApplyResponse: 22;
-    readonly ForgetLeader: 23;
-};
-type MessageType = (typeof MessageType)[keyof typeof MessageType];
-/** One flat shape for all types: V8 sees one hidden class. Build with `message()` in raft/message.ts. */
-interface Message {
-    readonly type: MessageType;
-    readonly to: NodeId;
-    readonly from: NodeId;
-    readonly term: Term;
-    /** Append: term of the entry before `entries`. Vote: last log term. AppendResponse with reject: hint's term. */
-    readonly logTerm: Term;
-    readonly index: LogIndex;
-    readonly entries: readonly Entry[];
-    readonly commit: LogIndex;
-    readonly vote: NodeId;
-    readonly reject: boolean;
-    readonly rejectHint: LogIndex;
-    /** ReadIndex and Heartbeat context; campaign kind for votes. */
-    readonly context: Uint8Array;
-    readonly snapshot: RaftSnapshot | undefined;
-    /** StorageAppend and StorageApply only: the messages to deliver when the work completes. Never sent over the network. */
-    readonly responses: readonly Message[];
-}
-
 interface Row {
     readonly key: Uint8Array;
     readonly value: Uint8Array;
@@ -562,6 +475,8 @@ interface Member {
     readonly isLeader: boolean;
     /** voter, learner, awaited or leaving. Older versions omit it. */
     readonly role?: string | undefined;
+    /** The available member with the highest priority leads. Absent: 0. */
+    readonly leaderPriority?: number | undefined;
 }
 /** A PD follower's position in the leader's stream of regions. */
 interface SyncPosition {
@@ -569,7 +484,7 @@ interface SyncPosition {
     readonly sequence: number;
     readonly copyFrom: Uint8Array | undefined;
 }
-interface Done {
+interface Done$1 {
     readonly kind?: undefined;
 }
 interface MemberRequests {
@@ -593,6 +508,10 @@ interface MemberRequests {
     };
     TransferPdLeader: {
         readonly memberId: number;
+    };
+    SetLeaderPriority: {
+        readonly memberId: number;
+        readonly priority: number;
     };
     GreetMember: {
         readonly peerUrls: readonly string[];
@@ -625,12 +544,15 @@ interface MemberResponses {
         readonly body: Uint8Array;
         readonly cursor: string;
     };
-    RemoveMember: Done;
-    TransferPdLeader: Done;
+    RemoveMember: Done$1;
+    TransferPdLeader: Done$1;
+    SetLeaderPriority: Done$1;
     GreetMember: {
         readonly memberId: number;
         readonly members: readonly Member[];
         readonly isRemoved: boolean;
+        readonly majorityRttMs?: number | undefined;
+        readonly isUnfit?: boolean | undefined;
     };
     SyncHeat: {
         readonly column: Uint8Array | undefined;
@@ -833,6 +755,152 @@ interface QueryResponses {
         readonly result: Uint8Array;
         readonly resume: Uint8Array | undefined;
     };
+}
+
+/** A Raft node id is a peer id. 0 means none. */
+type NodeId = PeerId;
+declare const EntryType: {
+    readonly Normal: 0;
+    readonly ConfChange: 1;
+    readonly ConfChangeV2: 2;
+};
+type EntryType = (typeof EntryType)[keyof typeof EntryType];
+/** `data` is opaque to raft. For ConfChange and ConfChangeV2 it is encodeConfChange / encodeConfChangeV2. */
+interface Entry {
+    readonly term: Term;
+    readonly index: LogIndex;
+    readonly type: EntryType;
+    readonly data: Uint8Array;
+}
+/** Must be durable before any message that depends on it is sent (Raft paper, figure 2, "persistent state"). */
+interface HardState {
+    readonly term: Term;
+    readonly vote: NodeId;
+    readonly commit: LogIndex;
+}
+interface ConfState {
+    readonly voters: readonly NodeId[];
+    readonly learners: readonly NodeId[];
+    readonly votersOutgoing: readonly NodeId[];
+    readonly learnersNext: readonly NodeId[];
+    readonly autoLeave: boolean;
+}
+interface RaftSnapshotMeta {
+    readonly index: LogIndex;
+    readonly term: Term;
+    readonly confState: ConfState;
+}
+/** `data` is opaque to Raft. A store uses it to identify a snapshot stream; it does not hold the rows. */
+interface RaftSnapshot {
+    readonly meta: RaftSnapshotMeta;
+    readonly data: Uint8Array;
+}
+/** The numbers are those of etcd's raftpb.MessageType, so that etcd's data-driven tests print the same output. */
+declare const MessageType: {
+    readonly Hup: 0;
+    readonly Beat: 1;
+    readonly Propose: 2;
+    readonly Append: 3;
+    readonly AppendResponse: 4;
+    readonly Vote: 5;
+    readonly VoteResponse: 6;
+    readonly Snapshot: 7;
+    readonly Heartbeat: 8;
+    readonly HeartbeatResponse: 9;
+    readonly Unreachable: 10;
+    readonly SnapshotStatus: 11;
+    readonly CheckQuorum: 12;
+    readonly TransferLeader: 13;
+    readonly TimeoutNow: 14;
+    readonly ReadIndex: 15;
+    readonly ReadIndexResponse: 16;
+    readonly PreVote: 17;
+    readonly PreVoteResponse: 18;
+    readonly StorageAppend: 19;
+    readonly StorageAppendResponse: 20;
+    readonly StorageApply: 21;
+    readonly StorageApplyResponse: 22;
+    readonly ForgetLeader: 23;
+};
+type MessageType = (typeof MessageType)[keyof typeof MessageType];
+/** One flat shape for all types: V8 sees one hidden class. Build with `message()` in raft/message.ts. */
+interface Message {
+    readonly type: MessageType;
+    readonly to: NodeId;
+    readonly from: NodeId;
+    readonly term: Term;
+    /** Append: term of the entry before `entries`. Vote: last log term. AppendResponse with reject: hint's term. */
+    readonly logTerm: Term;
+    readonly index: LogIndex;
+    readonly entries: readonly Entry[];
+    readonly commit: LogIndex;
+    readonly vote: NodeId;
+    readonly reject: boolean;
+    readonly rejectHint: LogIndex;
+    /** ReadIndex and Heartbeat context; campaign kind for votes. */
+    readonly context: Uint8Array;
+    readonly snapshot: RaftSnapshot | undefined;
+    /** StorageAppend and StorageApply only: the messages to deliver when the work completes. Never sent over the network. */
+    readonly responses: readonly Message[];
+}
+
+/** Raft messages between stores, and the requests that carry Raft snapshots on a connection of their own. */
+
+/** A Raft message with its routing information, or a notice that the receiving peer was removed. */
+interface RaftEnvelope {
+    readonly regionId: RegionId;
+    readonly epoch: Epoch;
+    readonly from: PeerRef;
+    readonly to: PeerRef;
+    readonly message: Message;
+    /** The sender's region range, so that a store can create an uninitialized peer without overlapping another. */
+    readonly startKey: Uint8Array;
+    readonly endKey: Uint8Array;
+    /** The receiver's peer was removed (its id is not in the configuration of `epoch`): it may destroy itself. */
+    readonly isTombstone: boolean;
+}
+interface Done {
+    readonly kind?: undefined;
+}
+interface SnapshotRequests {
+    SnapshotBegin: {
+        readonly regionId: RegionId;
+        readonly envelope: RaftEnvelope;
+        readonly snapshotId: string;
+        readonly totalBytes: number;
+        readonly isDelegated?: boolean | undefined;
+    };
+    DelegateSnapshot: {
+        readonly envelope: RaftEnvelope;
+        readonly snapshotId: string;
+        readonly isFirst: boolean;
+        readonly hasLeisure: boolean;
+    };
+    SnapshotChunk: {
+        readonly snapshotId: string;
+        readonly sequence: number;
+        readonly rows: Uint8Array;
+        readonly crc32c: number;
+    };
+    SnapshotEnd: {
+        readonly snapshotId: string;
+        readonly chunks: number;
+        readonly crc32c: number;
+    };
+    WarmLog: {
+        readonly regionId: RegionId;
+        readonly fromIndex: number;
+    };
+}
+interface SnapshotResponses {
+    SnapshotBegin: Done;
+    DelegateSnapshot: {
+        readonly isDone: boolean;
+        readonly sentBytes: number;
+    };
+    SnapshotChunk: Done;
+    SnapshotEnd: Done;
+    WarmLog: Done;
 }
 
 /** Scheduling requests to PD, and the load that stores report for it. Later versions may add values to the `string` fields. */
@@ -1187,6 +1255,14 @@ interface InRegion {
 interface WithKeyErrors {
     readonly errors: readonly KeyError[];
 }
+/** The store obtains a new timestamp from PD for this request (docs/design/resolved-ts.md). Older stores ignore the field. */
+interface ObtainsTs {
+    readonly obtainsTs?: boolean | undefined;
+}
+/** The timestamp that `obtainsTs` requested. If it is absent, the rest of such a response must be ignored. */
+interface WithReadTs {
+    readonly readTs?: Ts | undefined;
+}
 /** commitTs 0: the transaction was rolled back. */
 interface TxnFate$1 {
     readonly startTs: Ts;
@@ -1227,12 +1303,12 @@ interface LockQueue {
     })[];
 }
 interface TxnRequests {
-    KvGet: InRegion & {
+    KvGet: InRegion & ObtainsTs & {
         readonly at: ReadAt$1;
         readonly keys: readonly Uint8Array[];
     };
     /** [start, end) in engine keys. An empty end means the end of the region. */
-    KvScan: InRegion & {
+    KvScan: InRegion & ObtainsTs & {
         readonly at: ReadAt$1;
         readonly start: Uint8Array;
         readonly end: Uint8Array;
@@ -1242,7 +1318,7 @@ interface TxnRequests {
         readonly sampleStep: number;
     };
     /** `waitMs`: how long it may wait in the queue of a locked key. Older stores respond at once. */
-    KvPrewrite: InRegion & PrewriteRequest & {
+    KvPrewrite: InRegion & ObtainsTs & PrewriteRequest & {
         readonly waitMs?: number | undefined;
     };
     /** Only the gateway sets `tag`, and it is not part of the frame. */
@@ -1292,7 +1368,7 @@ interface TxnRequests {
         readonly maxTs: Ts;
     };
     /** Between stores: the log index that a replica must have applied to serve these reads. */
-    KvReadIndex: InRegion & {
+    KvReadIndex: InRegion & ObtainsTs & {
         readonly reads: readonly ReplicaRead[];
     };
     /**
@@ -1340,14 +1416,14 @@ interface TxnResponses {
         readonly clean: readonly Uint8Array[];
     };
     /** `commitTs`: one per row, if requested. `keysRead`: how many of the first keys the response covers; 0 if there are errors. */
-    KvGet: WithKeyErrors & Explainable & {
+    KvGet: WithKeyErrors & WithReadTs & Explainable & {
         readonly rows: PackedRows;
         readonly commitTs: readonly Ts[];
         readonly keysRead: number;
         readonly statistics: ReadStatistics;
     };
     /** `resume`: the engine key to continue from, or undefined at the end of the range or region. */
-    KvScan: WithKeyErrors & {
+    KvScan: WithKeyErrors & WithReadTs & {
         readonly rows: PackedRows;
         readonly commitTs: readonly Ts[];
         readonly resume: Uint8Array | undefined;
@@ -1392,7 +1468,7 @@ interface TxnResponses {
         readonly queues: readonly LockQueue[];
     };
     /** `blocked`: the errors for the read at index `at`, caused by locks that only the leader has. */
-    KvReadIndex: {
+    KvReadIndex: WithReadTs & {
         readonly index: number;
         readonly blocked: readonly {
             readonly at: number;
@@ -1609,6 +1685,18 @@ interface HoldingLock {
     readonly primary: Uint8Array;
     readonly startTs: Ts;
 }
+/** What a store has measured on the connections that it dialled to another store. Bytes count from the start of its process. */
+interface PeerLink {
+    readonly storeId: StoreId;
+    /** The lowest of the latest samples. 0: not measured yet. */
+    readonly rttMs: number;
+    /** After compression. */
+    readonly sentBytes: number;
+    readonly receivedBytes: number;
+    /** How many more bytes would have been sent without compression. */
+    readonly savedBytes: number;
+    readonly isConnected: boolean;
+}
 interface StoreStats {
     readonly storeId: StoreId;
     readonly capacityBytes: number;
@@ -1638,6 +1726,9 @@ interface StoreStats {
     readonly traffic?: Traffic | undefined;
     /** It has a lock or a commit record in the V1 key view. */
     readonly hasV1Transactions?: boolean;
+    readonly links?: readonly PeerLink[] | undefined;
+    /** The stores whose connection to this one was interrupted recently. */
+    readonly unstableStoreIds?: readonly StoreId[] | undefined;
 }
 interface RegionBeat {
     readonly region: Region;
@@ -1793,7 +1884,7 @@ interface StoreSurvey {
     readonly features: bigint;
 }
 /** The request of each RPC. Its response frame has the same request id and carries Result<Responses[N], ServerError>. */
-interface Requests extends TxnRequests, BulkRequests, MemberRequests, UpkeepRequests, ScheduleRequests, QueryRequests {
+interface Requests extends TxnRequests, BulkRequests, MemberRequests, UpkeepRequests, ScheduleRequests, QueryRequests, SnapshotRequests {
     RawGet: {
         readonly context: RequestContext;
         readonly key: Uint8Array;
@@ -1849,27 +1940,6 @@ interface Requests extends TxnRequests, BulkRequests, MemberRequests, UpkeepRequ
         readonly slowMax: number;
         readonly slowWithinMs: number;
     };
-    SnapshotBegin: {
-        readonly regionId: RegionId;
-        readonly envelope: RaftEnvelope;
-        readonly snapshotId: string;
-        readonly totalBytes: number;
-    };
-    SnapshotChunk: {
-        readonly snapshotId: string;
-        readonly sequence: number;
-        readonly rows: Uint8Array;
-        readonly crc32c: number;
-    };
-    SnapshotEnd: {
-        readonly snapshotId: string;
-        readonly chunks: number;
-        readonly crc32c: number;
-    };
-    WarmLog: {
-        readonly regionId: RegionId;
-        readonly fromIndex: number;
-    };
     GetMembers: Empty;
     IsBootstrapped: Empty;
     Bootstrap: {
@@ -1887,7 +1957,10 @@ interface Requests extends TxnRequests, BulkRequests, MemberRequests, UpkeepRequ
         readonly previous: readonly number[];
         readonly position?: PdPosition | undefined;
     };
-    GetStores: Empty;
+    /** `allowsFollower`: a member that does not lead responds from its own copy. */
+    GetStores: {
+        readonly allowsFollower?: boolean | undefined;
+    };
     /** tsoBoundMs, position: the latest that the store was sent. A PD that is behind them was restored from an old copy. */
     StoreHeartbeat: {
         readonly stats: StoreStats;
@@ -1972,7 +2045,7 @@ interface RouteAnswer {
     readonly heardStoreId: StoreId | 0;
     readonly heardMsAgo: number;
 }
-interface Responses extends TxnResponses, BulkResponses, MemberResponses, UpkeepResponses, ScheduleResponses, QueryResponses {
+interface Responses extends TxnResponses, BulkResponses, MemberResponses, UpkeepResponses, ScheduleResponses, QueryResponses, SnapshotResponses {
     RawGet: Explainable & {
         readonly value: Uint8Array | undefined;
     };
@@ -2010,10 +2083,6 @@ interface Responses extends TxnResponses, BulkResponses, MemberResponses, Upkeep
         readonly peers: readonly PeerInfo[];
     };
     StoreVitals: StoreVitals;
-    SnapshotBegin: Empty;
-    SnapshotChunk: Empty;
-    SnapshotEnd: Empty;
-    WarmLog: Empty;
     /** `generation` increases each time PD is rebuilt from the stores. */
     GetMembers: {
         readonly clusterId: bigint;
@@ -2047,6 +2116,10 @@ interface Responses extends TxnResponses, BulkResponses, MemberResponses, Upkeep
         readonly safePoint: Ts;
         /** While regions are being moved: the delay after which the store should poll for operators. 0: no need to poll. */
         readonly pollMs: number;
+        /** A checksum of the placement rules. 0 or absent: no rule restricts where leaders are. */
+        readonly placementDigest?: number | undefined;
+        /** Stores that should receive no leaders. */
+        readonly barredStoreIds?: readonly StoreId[] | undefined;
         readonly position?: PdPosition | undefined;
         /** Some store has reported transactional data in the V1 key view. */
         readonly hasV1Transactions?: boolean;
@@ -2098,23 +2171,14 @@ interface Responses extends TxnResponses, BulkResponses, MemberResponses, Upkeep
     Ping: {
         readonly sentAtMs: number;
         readonly wallMs?: number | undefined;
+        /** A store's estimate of PD's time. It is not a unique timestamp. */
+        readonly pdTime?: Ts | undefined;
+        /** A store's round-trip time to PD's leader. Absent: it cannot obtain timestamps for clients. */
+        readonly pdRoundTripMs?: number | undefined;
     };
 }
 type RpcName = keyof Requests & keyof Responses;
 type RpcResult<N extends RpcName> = Result<Responses[N], ServerError>;
-/** A Raft message with its routing information, or a notice that the receiving peer was removed. */
-interface RaftEnvelope {
-    readonly regionId: RegionId;
-    readonly epoch: Epoch;
-    readonly from: PeerRef;
-    readonly to: PeerRef;
-    readonly message: Message;
-    /** The sender's region range, so that a store can create an uninitialized peer without overlapping another. */
-    readonly startKey: Uint8Array;
-    readonly endKey: Uint8Array;
-    /** The receiver's peer was removed (its id is not in the configuration of `epoch`): it may destroy itself. */
-    readonly isTombstone: boolean;
-}
 
 /** Why a call got no response. With `sent: false` it never reached the server. With `sent: true` the server may have executed it. */
 type CallFailure = {
@@ -2165,6 +2229,15 @@ interface GcBarrierWish {
     /** Shown to operators who check what holds back garbage collection. */
     readonly reason: string;
 }
+/** What a client knows about its way to PD. */
+interface PdPath {
+    /** To the leader; undefined until it has been measured. */
+    readonly roundTripMs: number | undefined;
+    /** How many requests went through another member. */
+    readonly forwardedRequests: number;
+    /** The stores according to any member that responds, with or without a leader. Never rejects. */
+    storesOfAnyMember(): Promise<readonly StoreMeta[] | undefined>;
+}
 /**
  * The requests that clients and stores send to PD. client/pd-client.ts implements it over RPC: it finds the leader and retries with
  * back-off until the deadline. Methods reject with PdUnavailableError, or with PdRefusedError if PD rejects the request.
@@ -2172,6 +2245,7 @@ interface GcBarrierWish {
 interface PdClient {
     /** 0n until PD first responds. */
     readonly clusterId: bigint;
+    readonly path?: PdPath;
     getMembers(): Promise<readonly Member[]>;
     /** Ignores every PD of a lower generation from now on. The generation increases when PD is rebuilt from the stores. */
     obey(generation: number): void;
@@ -2225,6 +2299,8 @@ interface PdClient {
     removeMember(memberId: number): Promise<void>;
     /** Resolves when that member is the leader. */
     transferPdLeader(memberId: number): Promise<void>;
+    /** The available member with the highest priority leads PD. It is a signed 32-bit integer, and 0 by default. */
+    setLeaderPriority(memberId: number, priority: number): Promise<void>;
     /** @param isPoll  the caller checks its own reads against the safe point, so stores enforce a new one later */
     getGcStatus(isPoll?: boolean): Promise<GcStatus>;
     /**
@@ -2264,6 +2340,187 @@ declare class AbortWatch {
     add(signal: AbortSignal, listener: () => void): void;
     /** Does nothing if the listener is not registered. */
     remove(signal: AbortSignal, listener: () => void): void;
+}
+
+/** Opens a channel to the node at `target`, through the node at `via` (transport/tunnel.ts). */
+type OpenTunnel = (via: string, target: string) => RpcChannel;
+
+/** One client's counters, by Prometheus series name. A series appears with its first event. */
+declare class Counts {
+    #private;
+    add(series: string): void;
+    metrics(): Record<string, number>;
+}
+
+/** A cached region and its leader. Only the leader changes. `isCurrent` becomes false when the route is replaced. */
+declare class Route {
+    #private;
+    readonly region: Region;
+    isCurrent: boolean;
+    /** The number of consecutive attempts that found no leader. */
+    misses: number;
+    /** When its replicas were last fetched to look for a nearer one. */
+    reviewedAtMs: number;
+    constructor(region: Region, leader: PeerRef | undefined);
+    get leader(): PeerRef | undefined;
+    /** Whether the region contains a wire key. It saves encoding the key. */
+    holds(key: Uint8Array): boolean;
+    setLeader(leader: PeerRef | undefined): void;
+    /**
+     * The peer to send to: the leader if it is known, otherwise each voter in turn.
+     * @param isSuspect  stores to skip, unless all are suspect
+     */
+    target(isSuspect: (storeId: StoreId) => boolean): PeerRef | undefined;
+    /** The next replica other than the leader, round-robin and including learners. undefined if there is no usable one. */
+    replica(isSuspect: (storeId: StoreId) => boolean): PeerRef | undefined;
+    /**
+     * The nearest replica, including learners, with ties taken in turn. undefined if no usable replica is nearer than the leader.
+     * @param nearness  higher means nearer
+     */
+    nearest(isSuspect: (storeId: StoreId) => boolean, nearness: (storeId: StoreId) => number): PeerRef | undefined;
+    /** Records an attempt that found no leader. @returns true after several rounds through all voters: refresh the route from PD */
+    missed(): boolean;
+    /** The request context for a peer. It is cached for the next request with the same peer and timeout. */
+    context(peer: PeerRef, timeoutMs: number): RequestContext;
+}
+/**
+ * Routes by engine key, disjoint and sorted. The cache may be stale, and responses from stores correct it. It does no I/O.
+ * Invariant: of two overlapping regions, only the one with the newer epoch version is kept.
+ */
+declare class RegionCache {
+    #private;
+    /** @param routesMax  above this size the cache is cleared, which only costs lookups */
+    constructor(routesMax?: number);
+    get size(): number;
+    get(regionId: RegionId): Route | undefined;
+    all(): readonly Route[];
+    /** The route whose region contains `key`. */
+    find(key: Uint8Array): Route | undefined;
+    /** The route that contains the greatest key below `key`. The empty key means the end of the key space. */
+    findBefore(key: Uint8Array): Route | undefined;
+    /**
+     * Adds a region that PD or a store reported, and removes older routes that overlap it.
+     * @returns the region's current route, or undefined if the cache already has newer information
+     */
+    insert(region: Region, leader: PeerRef | undefined): Route | undefined;
+    /** Drops a route. Does nothing if the route was already replaced. */
+    invalidate(route: Route): void;
+    /**
+     * Drops a route that a store contradicted, so that it is fetched from PD again.
+     * @returns false if PD has already returned the same epoch again. The route is then kept, and the stores must correct it
+     */
+    doubt(route: Route): boolean;
+    /** @returns false if the peer is not in the cached region, which means that the route is stale */
+    switchLeader(route: Route, leader: PeerRef): boolean;
+    /** Clears the leader of every route that an unreachable store led. */
+    storeLost(storeId: StoreId): void;
+}
+
+/** The region of the engine key `key`. With `isBefore`, the region of the greatest key below it (empty: the last region). */
+interface Place {
+    readonly key: Uint8Array;
+    readonly isBefore: boolean;
+}
+interface Search {
+    readonly place: Place;
+    readonly done: (route: Route | undefined, error: unknown) => void;
+}
+/** Looks up routes in the cache, then in PD. Concurrent misses share a few requests to PD. */
+declare class RouteFinder {
+    #private;
+    /** @param local  looks a route up in the stores of the client's zone */
+    constructor(pd: PdClient, cache: RegionCache, local: (place: Place) => Promise<RegionRoute | undefined>, counts: Counts);
+    find(place: Place): Route | undefined;
+    /**
+     * Calls `done` asynchronously with a route, with PD's error, or with neither if no region contains the key yet.
+     * @param isLocalFirst  query PD only if no store in the client's zone has a replica
+     */
+    load(place: Place, done: Search['done'], isLocalFirst?: boolean): void;
+    /**
+     * Fetches a region's replicas in the background. Stores accept a route with outdated members, so no error reveals a new replica.
+     * @param isLocalToo  also query the stores in the client's zone, because PD may be unreachable
+     */
+    review(route: Route, nowMs: number, isLocalToo: boolean): void;
+    /** Fetches a region's replicas from PD when no leader can be found. The route stays until PD responds, because PD may be down too. */
+    refresh(route: Route): void;
+    /** Whether PD reports a new leader for a region that this store leads according to the cache. */
+    isSucceeded(storeId: StoreId): Promise<boolean>;
+}
+
+/**
+ * Limits the requests in flight to one store. Further calls wait in order, each until its own deadline. If they retried with a
+ * back-off instead, the retries of a large burst would keep the event loop from reading the responses.
+ */
+declare class StoreWindow {
+    #private;
+    get isFull(): boolean;
+    /** @param resume  called when a slot is free; it need not use the slot */
+    wait(resume: () => void): void;
+    enter(): void;
+    leave(): void;
+}
+
+interface StorePoolOptions {
+    readonly env: Env;
+    readonly pd: PdClient;
+    /** Opens a channel to an address. The pool closes the channels that it opened. */
+    readonly openChannel: (address: string) => RpcChannel;
+    /** Lets the client reach a store through another one. Default: it does not. */
+    readonly openTunnel?: OpenTunnel | undefined;
+    readonly onForwarded?: () => void;
+    /** Called when a store is found unreachable. */
+    readonly onLost: (storeId: StoreId) => void;
+    /** Whether PD reports a new leader for a region that this store led. */
+    readonly isSucceeded: (storeId: StoreId) => Promise<boolean>;
+    /** The client's location, most general label first. */
+    readonly labels?: Labels;
+}
+/** One channel per store. Addresses are fetched from PD at the start, and again when a store is unknown or has moved. */
+declare class StorePool {
+    #private;
+    /** Callbacks of everything that waits on a timer. Closing the client stops its timers, so `close` calls these instead. */
+    readonly onClose: Set<() => void>;
+    constructor(options: StorePoolOptions);
+    get isClosed(): boolean;
+    get isEmpty(): boolean;
+    /** The store's channel, if it is connected. This is the fast path. */
+    ready(storeId: StoreId): RpcChannel | undefined;
+    window(storeId: StoreId): StoreWindow;
+    isSuspect(storeId: StoreId): boolean;
+    /** Whether replica reads should skip a store. One that is down is dialled in the background, so that they need not wait for that. */
+    isUnfit(storeId: StoreId, isStale: boolean): boolean;
+    /** The channels to the usable stores that share at least the client's most general label. */
+    localChannels(): RpcChannel[];
+    /** A store's round-trip time to PD: Infinity if it cannot obtain timestamps, and 0 until it has been pinged. */
+    pdRoundTripMs(storeId: StoreId): number;
+    /** Records that a store did not obtain a timestamp. */
+    lacksPd(storeId: StoreId): void;
+    /**
+     * Connects to a store. `done` is called asynchronously, with undefined if the store is unreachable. Writes are only sent over an
+     * established connection, so a dead address never causes an unknown outcome.
+     */
+    connect(storeId: StoreId, done: (channel: RpcChannel | undefined) => void): void;
+    /** Records that the connection broke or that the store does not respond. */
+    lost(storeId: StoreId): void;
+    /** Records that a connected store is slow to serve a replica read, perhaps because it cannot reach the leader. */
+    doubt(storeId: StoreId): void;
+    /** How many location labels the store shares with the client; 0 if unknown. */
+    nearness(storeId: StoreId): number;
+    /** Whether any store is nearer to the client than this one. */
+    hasNearer(storeId: StoreId): boolean;
+    /** Fetches the store addresses from PD. Rejects with the errors of PdClient. */
+    refresh(): Promise<void>;
+    close(): void;
+}
+
+/** Gets routes and time for stale reads from the stores that share the client's location, which works without PD. */
+declare class LocalStores {
+    #private;
+    constructor(pool: StorePool);
+    /** undefined if none of them has a replica there. */
+    route({ key, isBefore }: Place): Promise<RegionRoute | undefined>;
+    /** A store's estimate of PD's time. */
+    time(): Promise<Ts | undefined>;
 }
 
 /**
@@ -2359,68 +2616,6 @@ declare class ClosedError extends KarstError {
     constructor();
 }
 
-/** A cached region and its leader. Only the leader changes. `isCurrent` becomes false when the route is replaced. */
-declare class Route {
-    #private;
-    readonly region: Region;
-    isCurrent: boolean;
-    /** The number of consecutive attempts that found no leader. */
-    misses: number;
-    constructor(region: Region, leader: PeerRef | undefined);
-    get leader(): PeerRef | undefined;
-    /** Whether the region contains a wire key. It saves encoding the key. */
-    holds(key: Uint8Array): boolean;
-    setLeader(leader: PeerRef | undefined): void;
-    /**
-     * The peer to send to: the leader if it is known, otherwise each voter in turn.
-     * @param isSuspect  stores to skip, unless all are suspect
-     */
-    target(isSuspect: (storeId: StoreId) => boolean): PeerRef | undefined;
-    /** The next replica other than the leader, round-robin and including learners. undefined if there is no usable one. */
-    replica(isSuspect: (storeId: StoreId) => boolean): PeerRef | undefined;
-    /**
-     * The nearest replica, including learners, with ties taken in turn. undefined if no usable replica is nearer than the leader.
-     * @param nearness  higher means nearer
-     */
-    nearest(isSuspect: (storeId: StoreId) => boolean, nearness: (storeId: StoreId) => number): PeerRef | undefined;
-    /** Records an attempt that found no leader. @returns true after several rounds through all voters: refresh the route from PD */
-    missed(): boolean;
-    /** The request context for a peer. It is cached for the next request with the same peer and timeout. */
-    context(peer: PeerRef, timeoutMs: number): RequestContext;
-}
-/**
- * Routes by engine key, disjoint and sorted. The cache may be stale, and responses from stores correct it. It does no I/O.
- * Invariant: of two overlapping regions, only the one with the newer epoch version is kept.
- */
-declare class RegionCache {
-    #private;
-    /** @param routesMax  above this size the cache is cleared, which only costs lookups */
-    constructor(routesMax?: number);
-    get size(): number;
-    get(regionId: RegionId): Route | undefined;
-    all(): readonly Route[];
-    /** The route whose region contains `key`. */
-    find(key: Uint8Array): Route | undefined;
-    /** The route that contains the greatest key below `key`. The empty key means the end of the key space. */
-    findBefore(key: Uint8Array): Route | undefined;
-    /**
-     * Adds a region that PD or a store reported, and removes older routes that overlap it.
-     * @returns the region's current route, or undefined if the cache already has newer information
-     */
-    insert(region: Region, leader: PeerRef | undefined): Route | undefined;
-    /** Drops a route. Does nothing if the route was already replaced. */
-    invalidate(route: Route): void;
-    /**
-     * Drops a route that a store contradicted, so that it is fetched from PD again.
-     * @returns false if PD has already returned the same epoch again. The route is then kept, and the stores must correct it
-     */
-    doubt(route: Route): boolean;
-    /** @returns false if the peer is not in the cached region, which means that the route is stale */
-    switchLeader(route: Route, leader: PeerRef): boolean;
-    /** Clears the leader of every route that an unreachable store led. */
-    storeLost(storeId: StoreId): void;
-}
-
 /** A histogram of one client's back-off delays for each cause of a retry. */
 declare class RetryPauses {
     #private;
@@ -2428,85 +2623,13 @@ declare class RetryPauses {
     metrics(): Record<string, number>;
 }
 
-/** The region of the engine key `key`. With `isBefore`, the region of the greatest key below it (empty: the last region). */
-interface Place {
-    readonly key: Uint8Array;
-    readonly isBefore: boolean;
-}
-interface Search {
-    readonly place: Place;
-    readonly done: (route: Route | undefined, error: unknown) => void;
-}
-/** Looks up routes in the cache, then in PD. Concurrent misses share a few requests to PD. */
-declare class RouteFinder {
-    #private;
-    constructor(pd: PdClient, cache: RegionCache);
-    find(place: Place): Route | undefined;
-    /** Calls `done` asynchronously with a route, with PD's error, or with neither if no region contains the key yet. */
-    load(place: Place, done: Search['done']): void;
-    /** Fetches a region's replicas from PD when no leader can be found. The route stays until PD responds, because PD may be down too. */
-    refresh(route: Route): void;
-    /** Whether PD reports a new leader for a region that this store leads according to the cache. */
-    isSucceeded(storeId: StoreId): Promise<boolean>;
-}
-
-/**
- * Limits the requests in flight to one store. Further calls wait in order, each until its own deadline. If they retried with a
- * back-off instead, the retries of a large burst would keep the event loop from reading the responses.
- */
-declare class StoreWindow {
-    #private;
-    get isFull(): boolean;
-    /** @param resume  called when a slot is free; it need not use the slot */
-    wait(resume: () => void): void;
-    enter(): void;
-    leave(): void;
-}
-
-interface StorePoolOptions {
-    readonly env: Env;
-    readonly pd: PdClient;
-    /** Opens a channel to an address. The pool closes the channels that it opened. */
-    readonly openChannel: (address: string) => RpcChannel;
-    /** Called when a store is found unreachable. */
-    readonly onLost: (storeId: StoreId) => void;
-    /** Whether PD reports a new leader for a region that this store led. */
-    readonly isSucceeded: (storeId: StoreId) => Promise<boolean>;
-    /** The client's location, most general label first. */
-    readonly labels?: Labels;
-}
-/** One channel per store. Addresses are fetched from PD at the start, and again when a store is unknown or has moved. */
-declare class StorePool {
-    #private;
-    /** Callbacks of everything that waits on a timer. Closing the client stops its timers, so `close` calls these instead. */
-    readonly onClose: Set<() => void>;
-    constructor(options: StorePoolOptions);
-    get isClosed(): boolean;
-    /** The store's channel, if it is connected. This is the fast path. */
-    ready(storeId: StoreId): RpcChannel | undefined;
-    window(storeId: StoreId): StoreWindow;
-    isSuspect(storeId: StoreId): boolean;
-    /**
-     * Connects to a store. `done` is called asynchronously, with undefined if the store is unreachable. Writes are only sent over an
-     * established connection, so a dead address never causes an unknown outcome.
-     */
-    connect(storeId: StoreId, done: (channel: RpcChannel | undefined) => void): void;
-    /** Records that the connection broke or that the store does not respond. */
-    lost(storeId: StoreId): void;
-    /** Records that a connected store does not respond. Follower reads avoid it for a while. */
-    doubt(storeId: StoreId): void;
-    /** How many location labels the store shares with the client; 0 if unknown. */
-    nearness(storeId: StoreId): number;
-    /** Fetches the store addresses from PD. Rejects with the errors of PdClient. */
-    refresh(): Promise<void>;
-    close(): void;
-}
-
 /**
  * When a request may be retried. A `read`: always. A `write`: only if it was definitely not applied. An `idempotentWrite`: also when
  * its outcome is unknown.
  */
 type CallKind = 'read' | 'write' | 'idempotentWrite';
+/** `local` is `nearest` for a timestamp so old that a replica needs neither its leader nor PD. */
+type ReadSource = ReadFrom | 'local';
 interface CallSettings {
     readonly kind: CallKind;
     /** The time limit for the whole call, including region lookups and retries. */
@@ -2515,7 +2638,7 @@ interface CallSettings {
     /** For retryable requests: how long to wait for one peer before trying another. Default: 2 s for reads, otherwise no limit. */
     readonly attemptMs?: number;
     /** For transactional reads. If a follower cannot serve the read, it goes to the leader. Default `leader`. */
-    readonly readFrom?: ReadFrom | undefined;
+    readonly readFrom?: ReadSource | undefined;
     readonly priority?: Priority | undefined;
 }
 /** Builds the request for one region. Returns undefined if the region no longer matches the caller's plan. */
@@ -2539,7 +2662,9 @@ interface CallParts {
     readonly finder: RouteFinder;
     readonly pool: StorePool;
     readonly aborts: AbortWatch;
+    readonly localStores: LocalStores;
     readonly retries: RetryPauses;
+    readonly counts: Counts;
 }
 
 /** Sends each request to the region that contains its key. */
@@ -2549,6 +2674,9 @@ declare class Router {
     /** A router with the same routes and connections, whose new requests fail with ClosedError once `isClosed` returns true. */
     until(isClosed: () => boolean): Router;
     get retries(): RetryPauses;
+    get counts(): Counts;
+    get pool(): StorePool;
+    get localStores(): LocalStores;
     get nowMs(): number;
     /** The fast path, without a promise. `done` is called once. */
     request<N extends RpcName>(name: N, place: Place, build: Build<N>, settings: CallSettings, done: (outcome: Outcome<N>) => void): void;
@@ -2721,6 +2849,22 @@ declare class TxnScan implements AsyncIterable<Row> {
     pages(): AsyncGenerator<Row[], void, undefined>;
 }
 
+/** The state that `transact` shares with the transaction of one attempt. The transaction sets the mutable fields. */
+interface Attempt {
+    readonly count: number;
+    /** The monotonic deadline of all attempts. */
+    readonly untilMs?: number;
+    /** Sorted wire keys to lock before the first read, because an earlier attempt lost a write conflict. */
+    readonly contended: readonly Uint8Array[];
+    /** Why the transaction ended, if neither `commit` nor `rollback` ended it. */
+    interruption?: KarstError | undefined;
+    pendingCommit?: Promise<unknown> | undefined;
+    /** `commit` was called and has not definitely failed. */
+    mayBeCommitted?: boolean;
+    /** The wire keys of a commit that failed. */
+    written?: readonly Uint8Array[];
+}
+
 /**
  * The work that `client.close()` waits for: background tasks (commits of secondary keys, lock resolution, rollbacks) and operations
  * that are taking locks. If a task fails, the next client that meets the lock resolves it.
@@ -2857,6 +3001,8 @@ interface TxnParts {
     readonly router: Router;
     readonly pd: PdClient;
     readonly aborts: AbortWatch;
+    /** Stores obtain timestamps even where that saves no time. */
+    readonly prefersStoreTimestamps?: boolean | undefined;
 }
 /** Sends transactional requests to the regions of their keys, within a deadline. */
 declare class TxnCalls {
@@ -2868,17 +3014,27 @@ declare class TxnCalls {
     get aborts(): AbortWatch;
     /** An estimate of PD's time, from the last timestamp. It is too low if there has been none, or if PD's clock has jumped since. */
     get about(): Ts;
+    /** The time since the last timestamp arrived. */
+    get sampleAgeMs(): number;
+    /** Records a timestamp that PD has just issued. */
+    observe(ts: Ts): void;
+    /** Whether any store could save time by obtaining a timestamp. */
+    get isPdFar(): boolean;
+    /** Whether this store gets a timestamp enough sooner than the client would. */
+    isShortcut(storeId: StoreId): boolean;
+    /** Whether that holds for the leaders of all these wire keys, as far as the cache knows them. */
+    isShortcutFor(keys: readonly Uint8Array[]): boolean;
     /** `about`, from a timestamp that is at most a second old. */
     recent(deadline: Deadline): Promise<Ts>;
     deadline(timeoutMs: number, signal?: AbortSignal, latestMs?: number, priority?: Priority): Deadline;
     /** @throws AbortedError, TimeoutError */
     settings(kind: CallKind, { atMs, timeoutMs: given, signal, priority }: Deadline, obstacle?: string): CallSettings;
     /** @throws AbortedError, TimeoutError */
-    reading(deadline: Deadline, readFrom: ReadFrom | undefined, kind?: CallKind): CallSettings;
+    reading(deadline: Deadline, readFrom: ReadSource | undefined, kind?: CallKind): CallSettings;
     /** Sends a request to the region of the wire key `key`. */
-    ask<N extends TxnRpc>(name: N, key: Uint8Array, build: Build<N>, deadline: Deadline, readFrom?: ReadFrom): Promise<Responses[N]>;
+    ask<N extends TxnRpc>(name: N, key: Uint8Array, build: Build<N>, deadline: Deadline, readFrom?: ReadSource): Promise<Responses[N]>;
     /** Sends requests to the regions of many keys concurrently. Rejects with an unknown outcome if any, else with the first failure. */
-    batch<N extends TxnRpc>(shape: BatchShape<N>, deadline: Deadline, readFrom?: ReadFrom): Promise<void>;
+    batch<N extends TxnRpc>(shape: BatchShape<N>, deadline: Deadline, readFrom?: ReadSource): Promise<void>;
     /** Like `batch`, but ignores the responses. For cleanup that another client can finish. */
     each<N extends TxnRpc>(name: N, keys: readonly Uint8Array[], request: (context: RequestContext, keys: readonly Uint8Array[]) => Requests[N], deadline: Deadline): Promise<void>;
     /** A new timestamp from PD. */
@@ -2987,6 +3143,11 @@ interface ReadAccess {
     pages<T>(pages: AsyncGenerator<T, void>): AsyncIterable<T>;
 }
 type ReadAt = Requests['KvGet']['at'];
+interface Page {
+    readonly rows: Row[];
+    readonly resume: Uint8Array | undefined;
+    readonly route: Route;
+}
 /** Reads the data committed at a timestamp, resolving the locks in the way. It takes wire keys. */
 declare class SnapshotReads implements Passes {
     #private;
@@ -2998,8 +3159,8 @@ declare class SnapshotReads implements Passes {
     get(key: Uint8Array, deadline: Deadline, isExplained?: boolean): Promise<Explained<Uint8Array | undefined>>;
     /** @returns the values in the order of `keys`, with undefined for each missing key */
     batchGet(keys: readonly Uint8Array[], deadline: Deadline, backoff?: Backoff): Promise<(Uint8Array | undefined)[]>;
-    /** Rows of a range, page by page; keys without their prefix. No page is empty. */
-    pages(range: PageRange, deadline: () => Deadline): AsyncGenerator<Row[], void, undefined>;
+    /** Rows of a range, page by page; keys without their prefix. No page is empty. @param first  if it has been read already */
+    pages(range: PageRange, deadline: () => Deadline, first?: Page): AsyncGenerator<Row[], void, undefined>;
     /** The settings of a read that another module sends. */
     reading(deadline: Deadline): CallSettings;
     /** Handles the locks that such a read met. Send it again afterwards, with a new `readAt`. */
@@ -3007,10 +3168,18 @@ declare class SnapshotReads implements Passes {
     readAt(): ReadAt;
 }
 
+/** Chooses the timestamps of stale reads: PD's last timestamp, plus the monotonic time since, minus `agoMs`. It reads no wall clock. */
+declare class StaleTime {
+    #private;
+    constructor(calls: TxnCalls);
+    ago(agoMs: number, deadline: Deadline): Promise<Ts>;
+}
+
 /** What the transactions of one client share. */
 interface TxnContext {
     readonly calls: TxnCalls;
     readonly resolver: LockResolver;
+    readonly staleTime: StaleTime;
     readonly keyspace: number;
     readonly timeoutMs: number;
     readonly readFrom?: ReadFrom | undefined;
@@ -3023,8 +3192,8 @@ interface SnapshotOptions {
     /** The replica that serves reads without a lock. Default: the client's `readFrom`. */
     readonly readFrom?: ReadFrom;
     /**
-     * Read the data as it was this many milliseconds ago (a stale read). From about 2 s on, followers serve such reads locally, even
-     * while the region has no leader.
+     * Read the data as it was this many milliseconds ago (a stale read). From 2 s on, followers serve such reads locally, even
+     * without a leader or PD: the time then counts from the client's last timestamp, on a monotonic clock.
      */
     readonly agoMs?: number;
 }
@@ -3167,21 +3336,6 @@ interface TransactOptions extends TxnOptions {
     readonly onRetry?: (error: RetryableTxnError, attempts: number) => void;
 }
 
-/** The state that `transact` shares with the transaction of one attempt. The transaction sets the mutable fields. */
-interface Attempt {
-    readonly count: number;
-    /** The monotonic deadline of all attempts. */
-    readonly untilMs?: number;
-    /** Sorted wire keys to lock before the first read, because an earlier attempt lost a write conflict. */
-    readonly contended: readonly Uint8Array[];
-    /** Why the transaction ended, if neither `commit` nor `rollback` ended it. */
-    interruption?: KarstError | undefined;
-    pendingCommit?: Promise<unknown> | undefined;
-    /** `commit` was called and has not definitely failed. */
-    mayBeCommitted?: boolean;
-    /** The wire keys of a commit that failed. */
-    written?: readonly Uint8Array[];
-}
 interface TxnServices extends TxnContext {
     readonly keeper: Keeper;
     readonly slab: ByteSlab;
@@ -3442,6 +3596,10 @@ interface ClientParts {
     /** Closed with the client. */
     readonly pd: PdClient;
     readonly openChannel: (address: string) => RpcChannel;
+    /** Lets the client reach a store through another one. Default: it does not. */
+    readonly openTunnel?: OpenTunnel;
+    /** For the simulator: stores obtain timestamps even where that saves no time. */
+    readonly prefersStoreTimestamps?: boolean;
     /** The AbortWatch that the client's channels use. Default: a new one. */
     readonly aborts?: AbortWatch;
     /** Called once, as the last step of `close`, to release resources that were opened for this client. */
@@ -3487,7 +3645,7 @@ declare class KarstClient {
      * Rejects with PartialWriteError if only some regions were emptied.
      */
     destroyRange(range: EngineRange, timeoutMs?: number): Promise<void>;
-    /** The client's retry statistics, by Prometheus series name. `clientMetrics` formats them as a metrics page. */
+    /** The client's statistics of retries and routing, by Prometheus series name. `clientMetrics` formats them as a metrics page. */
     metrics(): Readonly<Record<string, number>>;
     /** Fetches the store addresses from PD ahead of the first request. Rejects with ClosedError or the errors of PdClient. */
     warmUp(): Promise<void>;

@@ -44,7 +44,7 @@ interface ConnectOptions {
  * malformed or the TLS files cannot be used.
  */
 declare function connect(options: ConnectOptions): Promise<KarstClient>;
-/** Formats a client's retry statistics in Prometheus' text format, for your program's metrics page. */
+/** Formats a client's statistics in Prometheus' text format, for your program's metrics page. */
 declare const clientMetrics: (client: KarstClient) => Promise<string>;
 
 /**

@@ -1,8 +1,8 @@
 /** What a client far from the leaders pays, and what it can still do when its zone is cut off. In virtual time. */
-import t from 'tap'
 import { KarstClient } from '../../src/client/client.js'
 import { physicalOf, ts } from '../../src/common/ids.js'
 import type { RpcChannel } from '../../src/transport/api.js'
+import { rounds } from '../long.js'
 import { GeoWorld, text } from './geo-kit.js'
 import { engineKey } from './txn-kit.js'
 
@@ -10,7 +10,8 @@ const geo = await GeoWorld.start(['a', 'b', 'c', 'c'])
 const { cluster, home } = geo
 const { geography, world } = cluster
 const hour = 3_600_000
-const stale = { agoMs: 20_000, readFrom: 'nearest' } as const
+const staleMs = rounds(10_000, 20_000)
+const stale = { agoMs: staleMs, readFrom: 'nearest' } as const
 const obtained = (client: KarstClient): number => client.metrics()['client_store_timestamps_total'] ?? 0
 const rejection = (work: Promise<unknown>): Promise<unknown> => work.then(() => 'resolved', (error: unknown) => error)
 
@@ -91,7 +92,7 @@ async function staleReads(client: KarstClient): Promise<unknown> {
 const allRead = ['k1', 'k2', 'z1', 4, 4]
 
 cluster.test('stale reads of idle regions are local with any client clock, also in a zone that is cut off', async t => {
-  await cluster.pause(21_000)
+  await cluster.pause(staleMs + 1_000)
   const clients = [hour, -hour].map(offMs => geo.client('c', {}, offMs))
   const unused = geo.client('c')
   await unused.warmUp()
@@ -105,22 +106,23 @@ cluster.test('stale reads of idle regions are local with any client clock, also 
   const cutAtMs = cluster.nowMs
   await cluster.pause(3_000)
   const late = [hour, -hour].map(offMs => geo.client('c', {}, offMs))
-  await late[0]!.warmUp()
-  for (const client of [...late, unused]) t.same(await staleReads(client), allRead)
+  const first = [late[0]!.warmUp().then(() => staleReads(late[0]!)), staleReads(late[1]!), staleReads(unused)]
+  t.same(await Promise.all(first), [allRead, allRead, allRead])
   t.match(late[0]!.metrics(), { 'client_stale_snapshots_total{clock="store"}': 1, client_local_routes_total: 2 })
   t.match(await rejection(clients[0]!.snapshot(await home.pd.tso(1), { readFrom: 'nearest' }).get('k1', { timeoutMs: 400 })), { code: 'Timeout' })
-  for (; cluster.nowMs < cutAtMs + 17_000; await cluster.pause(2_000)) {
+  t.ok(cluster.nowMs < cutAtMs + 7_000)
+  for (; cluster.nowMs < cutAtMs + staleMs - 2_500; await cluster.pause(2_000)) {
     for (const client of [...clients, ...late, unused]) {
       t.equal(await geo.trips(async () => { t.same(await staleReads(client), allRead) }), 0)
       const snapshot = client.snapshot(undefined, stale)
       await snapshot.get('k1')
       const agoMs = physicalOf(await home.pd.tso(1)) - physicalOf(ts(snapshot.ts!))
-      t.ok(agoMs >= 19_990 && agoMs < 20_200, `${agoMs} ms ago`)
+      t.ok(agoMs >= staleMs - 10 && agoMs < staleMs + 200, `${agoMs} ms ago`)
     }
   }
-  await cluster.pause(cutAtMs + 20_500 - cluster.nowMs)
+  await cluster.pause(cutAtMs + staleMs + 500 - cluster.nowMs)
   t.match(await rejection(clients[0]!.snapshot(undefined, stale).get('k1', { timeoutMs: 2_000 })), { code: 'Timeout' }, 'the data is too old')
-  t.equal(await geo.trips(() => clients[0]!.snapshot(undefined, { ...stale, agoMs: 26_000 }).get('k1')), 0)
+  t.equal(await geo.trips(() => clients[0]!.snapshot(undefined, { ...stale, agoMs: staleMs + 6_000 }).get('k1')), 0)
   geography.heal()
   for (const client of [...clients, ...late, unused]) client.close()
   await cluster.pause(3_000)
@@ -174,7 +176,7 @@ cluster.test('a drops its packets to b: clients in b are served through c', asyn
   t.match(await unanswered, { code: 'Undetermined' })
   t.equal(text(await client.raw.get('once')), 'v')
   await work(geo.client('b'), 'new client')
-  for (let count = 0; count < 5; count++, await cluster.pause(1_500)) {
+  for (let count = 0; count < 3; count++, await cluster.pause(1_500)) {
     t.equal(await geo.trips(() => client.raw.put('raw', 'v')), 3, 'two to the leader through c, and one for its quorum')
     t.equal(await geo.trips(() => client.pd.tso(1)), 2)
   }

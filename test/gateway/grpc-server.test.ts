@@ -1,7 +1,8 @@
 /** The gRPC server by itself: call lifetimes, backpressure, budgets, keep-alive and forwarding. */
 import { once } from 'node:events'
 import { constants } from 'node:http2'
-import { connect } from 'node:net'
+import { connect, createServer } from 'node:net'
+import type { AddressInfo } from 'node:net'
 import { gzipSync } from 'node:zlib'
 import t from 'tap'
 import type { Test } from 'tap'
@@ -178,6 +179,19 @@ t.test('calls are forwarded to registered stores only', async t => {
   target.server.close()
   t.match(await outcome, { code: Status.UNAVAILABLE, details: /cannot forward/ })
   t.match(await client.call(getPath, framed(get(key)), via), { code: Status.UNAVAILABLE })
+})
+
+t.test('a call to a store that does not respond fails after 3 s, and one to a store that is down not at once', async t => {
+  const silent = createServer(socket => { socket.resume().on('error', () => {}) }).listen(0, '127.0.0.1')
+  await once(silent, 'listening')
+  const address = `127.0.0.1:${(silent.address() as AddressInfo).port}`
+  const { client } = await start(t, { forwardTo: () => Promise.resolve([address]) })
+  const call = () => client.call(getPath, framed(get(key)), { 'tikv-forwarded-host': address })
+  t.match(await call(), { code: Status.UNAVAILABLE, details: /no response within 3000 ms/ })
+  await once(silent.close(), 'close')
+  const startedMs = performance.now()
+  t.match(await call(), { code: Status.UNAVAILABLE })
+  t.ok(performance.now() - startedMs > 200)
 })
 
 t.test('nothing was logged as a bug', async t => { t.same(errors, []) })
