@@ -1,6 +1,6 @@
 # docker build -t karst .          See docs/containers.md.
 FROM node:20-bookworm AS build
-RUN apt-get update && apt-get install -y --no-install-recommends librocksdb-dev libnghttp2-dev g++ make python3 dpkg-dev
+RUN apt-get update && apt-get install -y --no-install-recommends librocksdb-dev libnghttp2-dev libzstd-dev g++ make python3 dpkg-dev
 WORKDIR /src
 COPY . .
 RUN npm run pack:deb -- /out

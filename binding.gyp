@@ -15,7 +15,7 @@
       ],
       "cflags_cc!": ["-fno-exceptions", "-fno-rtti", "-std=gnu++17", "-std=gnu++20"],
       "cflags_cc": ["-std=c++17", "-O3", "-fexceptions", "-frtti", "-Wall", "-Wextra", "-Wno-unused-parameter"],
-      "libraries": ["-lrocksdb", "-lnghttp2", "-lpthread"]
+      "libraries": ["-lrocksdb", "-lnghttp2", "-lzstd", "-lpthread"]
     }
   ]
 }

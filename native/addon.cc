@@ -93,6 +93,7 @@ static Napi::Object Init(Napi::Env env, Napi::Object exports) {
   karst::InitCoprocessor(env, exports);
   karst::InitRaftLog(env, exports);
   karst::InitHttp2(env, exports);
+  karst::InitZstd(env, exports);
   return exports;
 }
 

@@ -19,5 +19,6 @@ void InitRecords(napi_env env, napi_value exports);
 void InitCoprocessor(napi_env env, napi_value exports);
 void InitRaftLog(napi_env env, napi_value exports);
 void InitHttp2(napi_env env, napi_value exports);
+void InitZstd(napi_env env, napi_value exports);
 
 }  // namespace karst

@@ -85,6 +85,7 @@ void Http2Respond(Http2Connection& connection, const Http2Args& args) {
 }
 
 double Http2BytesRead(Http2Connection& connection, const Http2Args&) { return static_cast<double>(connection.bytesRead); }
+double Http2BytesWritten(Http2Connection& connection, const Http2Args&) { return static_cast<double>(connection.bytesWritten); }
 
 /** What the socket accepts at once is still sent. */
 double Http2Close(Http2Connection& connection, const Http2Args&) {
@@ -103,6 +104,7 @@ void InitHttp2(napi_env env, napi_value exports) {
   Export<Http2Open>(env, exports, "http2Open");
   Export<OnConnection<Http2Write>>(env, exports, "http2Write");
   Export<OnConnection<Http2BytesRead>>(env, exports, "http2BytesRead");
+  Export<OnConnection<Http2BytesWritten>>(env, exports, "http2BytesWritten");
   Export<OnConnection<Http2Close>>(env, exports, "http2Close");
   Export<OnConnection<ThenFlush<Http2Receive>>>(env, exports, "http2Receive");
   Export<OnConnection<ThenFlush<Http2Drained>>>(env, exports, "http2Drained");

@@ -114,6 +114,7 @@ void Http2Loop::Flush(Http2Connection& connection) {
     connection.session.Serialize(out, 4 * kPieceBytes);
     if (!out.empty()) {
       connection.isBlocked = true;
+      connection.bytesWritten += out.size();
       return AddHttp2Event(events, Http2Event::output, connection.id, 0, out);
     }
   }
@@ -127,7 +128,9 @@ void Http2Loop::Send(Http2Connection& connection) {
     const bool isLast = out.size() < kPieceBytes;
     const ssize_t sent = out.empty() ? 0 : send(connection.fd, out.data(), out.size(), MSG_DONTWAIT | MSG_NOSIGNAL);
     if (sent < 0 && !IsTemporary(errno)) return Close(connection);
-    out.erase(0, static_cast<size_t>(std::max<ssize_t>(sent, 0)));
+    const size_t taken = static_cast<size_t>(std::max<ssize_t>(sent, 0));
+    connection.bytesWritten += taken;
+    out.erase(0, taken);
     if (!out.empty()) break;
     if (!isLast) continue;
     EmptyAndTrim(out, kPieceBytes / 4);

@@ -27,6 +27,7 @@ struct Http2Connection {
   /** Serialized, and not yet accepted by the socket. */
   std::string out;
   uint64_t bytesRead = 0;
+  uint64_t bytesWritten = 0;
   /** Until the socket is writable, or JavaScript has written the last `output` event. */
   bool isBlocked = false;
   bool isFlushDue = false;

@@ -28,6 +28,7 @@ export function rocksdbLibraries() {
 export function missingBuildPackages() {
   const isPresent = {
     'librocksdb-dev': rocksdbHeader() !== undefined, 'libnghttp2-dev': findHeader('nghttp2/nghttp2.h') !== undefined,
+    'libzstd-dev': findHeader('zstd.h') !== undefined,
     'g++': Boolean(process.env['CXX']) || hasCommand('g++'), make: hasCommand('make'), python3: hasCommand('python3'),
   }
   return Object.entries(isPresent).filter(([, present]) => !present).map(([name]) => name)
@@ -36,7 +37,9 @@ export function missingBuildPackages() {
 /** @param {readonly string[]} missing  Debian names */
 export function installCommand(missing) {
   /** @type {Record<string, string>} */
-  const fedoraNames = { 'librocksdb-dev': 'rocksdb-devel', 'libnghttp2-dev': 'libnghttp2-devel', 'g++': 'gcc-c++' }
+  const fedoraNames = {
+    'librocksdb-dev': 'rocksdb-devel', 'libnghttp2-dev': 'libnghttp2-devel', 'libzstd-dev': 'libzstd-devel', 'g++': 'gcc-c++',
+  }
   return !hasCommand('apt-get') && hasCommand('dnf') ? `dnf install -y ${missing.map(name => fedoraNames[name] ?? name).join(' ')}`
     : `apt-get update && apt-get install -y ${missing.join(' ')}`
 }

@@ -96,7 +96,8 @@ export class ClusterLink {
     while (this.router.nowMs < atMs) {
       const url = (await this.pd.getMembers()).find(({ isLeader }) => isLeader)?.clientUrls[0]
       const channel = url === undefined ? undefined : this.#parts.openChannel(addressOf(url))
-      const called = await channel?.call(name, request, { timeoutMs: Math.min(timeoutMs, attemptMs) }).finally(() => { channel.close() })
+      const options = { timeoutMs: Math.min(timeoutMs, attemptMs), limitMs: atMs - this.router.nowMs }
+      const called = await channel?.call(name, request, options).finally(() => { channel.close() })
       if (called?.answered === true) {
         const { result } = called
         if (result.ok) return result.value

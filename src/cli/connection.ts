@@ -6,6 +6,7 @@ import { openConnection } from '../server/connection.js'
 import type { Connection } from '../server/connection.js'
 import { commandTls } from '../server/network/command-tls.js'
 import { quietLog } from '../server/process/logging.js'
+import { attemptOf } from '../transport/api.js'
 import type { RpcChannel } from '../transport/api.js'
 import type { ClusterSecret } from '../transport/handshake.js'
 import { reportFailure } from './failures.js'
@@ -89,7 +90,7 @@ export function withinTimeLimit(channel: RpcChannel): RpcChannel {
 /** @returns the first of `addresses` at which a store responds */
 async function findStore(connection: Connection, addresses: readonly string[]): Promise<string | undefined> {
   const answers = await Promise.all(addresses.map(address =>
-    connection.channel(address).call('ListPeers', { regionId: 0 as RegionId }, { timeoutMs: probeMsMax })))
+    connection.channel(address).call('ListPeers', { regionId: 0 as RegionId }, attemptOf(probeMsMax))))
   return addresses[answers.findIndex(answer => answer.answered && answer.result.ok)]
 }
 

@@ -1,5 +1,6 @@
 import type { Env } from '../common/env.js'
 import { listedRole } from '../common/roles.js'
+import { attemptOf } from '../transport/api.js'
 import type { CallOptions, CallResult, RpcChannel } from '../transport/api.js'
 import type { Requests, RpcName } from '../wire/messages.js'
 
@@ -87,7 +88,7 @@ export class Detour {
   }
 
   #ping(channel: RpcChannel, done: (isUp: boolean) => void): void {
-    channel.send('Ping', { sentAtMs: this.#nowMs }, { timeoutMs: searchMsMax }, result => { done(result.answered) })
+    channel.send('Ping', { sentAtMs: this.#nowMs }, attemptOf(searchMsMax), result => { done(result.answered) })
   }
 
   #retire(): void {

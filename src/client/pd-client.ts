@@ -113,7 +113,7 @@ class RemotePdClient implements PdClient {
   ): Promise<Attempt<N>> {
     const timeoutMs = Math.max(1, Math.min(this.#attemptMs, deadlineMs - this.#nowMs))
     const sentAtMs = this.#nowMs
-    const answer = await this.#leader.begin(address).call(name, request, { timeoutMs })
+    const answer = await this.#leader.begin(address).call(name, request, { timeoutMs, limitMs: deadlineMs - this.#nowMs })
     this.#leader.end(answer.answered, sentAtMs)
     if (!answer.answered) {
       return { kind: 'retry', reason: `${address}: ${answer.failure.kind} ${answer.failure.reason}`, lostLeader: true }

@@ -37,7 +37,10 @@ export interface PdLeaderOptions {
   readonly onGeneration?: (generation: number) => void
 }
 
-export const searchMsMax = 1_000
+/** The timeout of a request to one member, and its limit if the dial or the distance extends it. */
+const askMs = 1_000
+export const searchMsMax = 3_000
+const askOptions = { timeoutMs: askMs, limitMs: searchMsMax }
 /**
  * How long a search waits for the other members after the first response, so that a dead one does not delay it. Later responses
  * still count.
@@ -193,8 +196,8 @@ export class PdLeader {
 
   /** @param done  receives the leader's address according to that member */
   #ask(address: string, done: (named: string | undefined, answer: CallResult<'GetMembers'>) => void): void {
-    const timeoutMs = Math.min(this.#options.attemptMs ?? searchMsMax, searchMsMax)
-    this.#channel(address).send('GetMembers', {}, { timeoutMs }, answer => {
+    const timeoutMs = Math.min(this.#options.attemptMs ?? askMs, askMs)
+    this.#channel(address).send('GetMembers', {}, { timeoutMs, limitMs: searchMsMax }, answer => {
       done(!this.#isClosed && answer.answered && answer.result.ok ? this.#learn(address, answer.result.value) : undefined, answer)
     })
   }
@@ -295,7 +298,7 @@ export class PdLeader {
 
   async answering(clusterId: bigint): Promise<readonly string[]> {
     const answers = await Promise.all(this.#addresses.map(async address => {
-      const answer = await this.#channel(address).call('GetMembers', {}, { timeoutMs: searchMsMax })
+      const answer = await this.#channel(address).call('GetMembers', {}, askOptions)
       const found = answer.answered && answer.result.ok ? answer.result.value : undefined
       return found?.clusterId === clusterId && found.generation >= this.#generation ? [address] : []
     }))
@@ -304,7 +307,7 @@ export class PdLeader {
 
   async storesOfAnyMember(): Promise<readonly StoreMeta[] | undefined> {
     for (const address of await this.answering(this.#clusterId)) {
-      const answer = await this.#channel(address).call('GetStores', { allowsFollower: true }, { timeoutMs: searchMsMax })
+      const answer = await this.#channel(address).call('GetStores', { allowsFollower: true }, askOptions)
       if (answer.answered && answer.result.ok) return answer.result.value.stores
     }
     return undefined

@@ -39,7 +39,7 @@ export interface CallSettings {
   /** The time limit for the whole call, including region lookups and retries. */
   readonly timeoutMs: number
   readonly signal: AbortSignal | undefined
-  /** For retryable requests: how long to wait for one peer before trying another. Default: 2 s for reads, otherwise no limit. */
+  /** For retryable requests: how long to wait without progress before trying another peer. Default: 2 s for reads, otherwise no limit. */
   readonly attemptMs?: number
   /** For transactional reads. If a follower cannot serve the read, it goes to the leader. Default `leader`. */
   readonly readFrom?: ReadSource | undefined
@@ -207,13 +207,14 @@ export class RegionCall<N extends RpcName> {
       if (timeoutMs < attemptMsMin) return this.#expire()
     }
     const attemptMs = this.#attemptMs
+    const limitMs = timeoutMs
     if (timeoutMs > attemptMs) timeoutMs = attemptMs
     const context = route.context(peer, timeoutMs)
     const extras = this.#replica === undefined ? ofPriority[this.#settings.priority ?? 'normal'] : ofReplica
     const request = this.#build(extras === undefined ? context : { ...context, extras }, route)
     if (request === undefined) return this.#finish({ kind: 'reroute', mayHaveHappened: this.#mayHaveHappened })
     this.#isSent = true
-    channel.send(this.#name, request, signal ? { timeoutMs, signal } : { timeoutMs }, result => {
+    channel.send(this.#name, request, signal ? { timeoutMs, limitMs, signal } : { timeoutMs, limitMs }, result => {
       this.#isSent = false
       if (!this.#isFinished) this.#take(result, route, peer)
       window.leave()

@@ -4,6 +4,7 @@ import type { StoreId } from '../common/ids.js'
 import { labelOf, sharedLevels } from '../common/labels.js'
 import type { Labels } from '../common/labels.js'
 import type { PdClient } from '../pd/api.js'
+import { attemptOf } from '../transport/api.js'
 import type { RpcChannel } from '../transport/api.js'
 import type { StoreMeta } from '../wire/messages.js'
 import { Detour } from './detour.js'
@@ -26,7 +27,7 @@ export interface StorePoolOptions {
   readonly labels?: Labels
 }
 
-/** How long a dial may take before the store counts as unreachable. */
+/** How long a dial may make no progress before the store counts as unreachable. */
 const dialMsMax = 1000
 /** How long an unreachable store is tried only after all the others. */
 const suspectMs = 500
@@ -162,7 +163,7 @@ export class StorePool {
 
   #ping(link: Link, channel: RpcChannel, done: (isUp: boolean) => void): void {
     link.pingedAtMs = this.#nowMs
-    channel.send('Ping', { sentAtMs: link.pingedAtMs }, { timeoutMs: dialMsMax }, answer => {
+    channel.send('Ping', { sentAtMs: link.pingedAtMs }, attemptOf(dialMsMax), answer => {
       if (answer.answered && answer.result.ok) link.pdRoundTripMs = answer.result.value.pdRoundTripMs ?? Infinity
       done(answer.answered)
     })

@@ -93,6 +93,11 @@ export interface ConnectionHandler {
   onOpen?(): void
   /** @param bytes  valid only during the call, unless the connection has `isGiving` */
   onMessage(bytes: Uint8Array): void
+  /**
+   * Called for outgoing connections when a step of the dial is done, or when more of an incomplete frame has arrived.
+   * @param pendingBytes  what has arrived and was not passed to `onMessage` yet
+   */
+  onProgress?(pendingBytes: number): void
   /** The send buffer has drained. */
   onDrain?(): void
   /** Called exactly once. No message is delivered after it. */

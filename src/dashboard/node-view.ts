@@ -3,6 +3,7 @@ import { notFound } from '../common/http/api-error.js'
 import { parameter } from '../common/http/input.js'
 import { storeId } from '../common/ids.js'
 import type { Leadership } from '../pd/leadership.js'
+import { attemptOf } from '../transport/api.js'
 import { coprocessorRates, outcomesSince, perSecond, quantile } from './activity.js'
 import type { Sample } from './activity.js'
 import type { Disk, NodeFigures, NodeView } from './api.js'
@@ -25,7 +26,7 @@ async function storeView(port: DashboardPort, { liveness }: Leadership, id: numb
   const { address, version, labels } = store
   const channel = port.openChannel(address)
   const samples = await twice(port, async () => {
-    const answer = await channel.call('StoreVitals', { slowMax: 0, slowWithinMs: 1 }, { timeoutMs: answerMsMax })
+    const answer = await channel.call('StoreVitals', { slowMax: 0, slowWithinMs: 1 }, attemptOf(answerMsMax))
     return answer.answered && answer.result.ok ? answer.result.value : undefined
   }).finally(() => { channel.close() })
   const { capacityBytes = 0, availableBytes = 0 } = liveness.statsOf(store.storeId) ?? {}

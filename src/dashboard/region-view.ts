@@ -7,6 +7,7 @@ import type { PeerRef } from '../common/region.js'
 import { keyText } from '../pd/core/key-text.js'
 import type { RegionRecord } from '../pd/core/region-record.js'
 import type { Leadership } from '../pd/leadership.js'
+import { attemptOf } from '../transport/api.js'
 import type { PeerInfo } from '../wire/messages.js'
 import { keyKinds } from './api.js'
 import type { Located, ReplicaRow } from './api.js'
@@ -39,7 +40,7 @@ async function reportOf({ pd, openChannel }: DashboardPort, { regionId }: Region
   const store = pd.state.stores.get(storeId)
   if (store === undefined || store.state === 'tombstone') return 'missing'
   const channel = openChannel(store.address)
-  const answer = await channel.call('ListPeers', { regionId }, { timeoutMs: answerMsMax }).finally(() => { channel.close() })
+  const answer = await channel.call('ListPeers', { regionId }, attemptOf(answerMsMax)).finally(() => { channel.close() })
   return answer.answered && answer.result.ok ? answer.result.value.peers[0] ?? 'missing' : 'no answer'
 }
 

@@ -4,6 +4,7 @@ import type { Ts } from '../common/ids.js'
 import { afterKey } from '../common/key-range.js'
 import { encodeBytes } from '../common/memcomparable.js'
 import type { Leadership } from '../pd/leadership.js'
+import { attemptOf } from '../transport/api.js'
 import type { RpcChannel } from '../transport/api.js'
 import type { Requests, Responses, RpcName, StoreMeta } from '../wire/messages.js'
 import type { StoreVitals } from '../wire/vitals-messages.js'
@@ -108,7 +109,7 @@ export class StoreProbe {
 
   /** An error response, as from a store of an older version, also shows that the store is alive. */
   async #ask<N extends RpcName>(name: N, request: Requests[N]): Promise<Responses[N] | undefined> {
-    const answer = await (this.#channel ??= this.#open()).call(name, request, { timeoutMs: answerMsMax })
+    const answer = await (this.#channel ??= this.#open()).call(name, request, attemptOf(answerMsMax))
     this.answers = answer.answered
     return answer.answered && answer.result.ok ? answer.result.value : undefined
   }

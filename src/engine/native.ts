@@ -88,7 +88,14 @@ export interface Addon {
   http2Consume(connection: number, stream: number, bytes: number): void
   http2Ping(connection: number): void
   http2BytesRead(connection: number): number
+  http2BytesWritten(connection: number): number
   http2Close(connection: number): void
+
+  /** @returns the context of one stream */
+  zstdOpen(isCompressor: 0 | 1): object
+  /** @returns the bytes written to `output`; -1: the input is damaged, or `output` is too small */
+  zstdRun(context: object, input: Uint8Array, output: Uint8Array): number
+  zstdClose(context: object): void
 }
 
 /** Importing this module compiles the addon if no build exists yet, so client code must never import it. */

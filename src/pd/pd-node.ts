@@ -111,6 +111,7 @@ export class PdNode implements MemberNode {
     this.#incarnation = 1 + deps.env.random.below(2 ** 32)
     this.etcd = new EtcdReplica({
       env: deps.env, memberId: deps.memberId, state: () => this.#state, group: () => this.#group, append: command => this.#append(command),
+      isReplicating: () => deps.peerLinks.isReplicating?.() === true,
     })
     this.preference = new LeaderPreference({
       clock: deps.env.clock, config: this.config, memberId: deps.memberId, group: () => this.#group,

@@ -1,6 +1,7 @@
 import { assert } from '../common/assert.js'
 import { copyBytes } from '../common/bytes.js'
 import type { Connection, ConnectionHandler, Listener, Network } from '../common/env.js'
+import { transportLimits } from '../transport/limits.js'
 import { sendBufferBytesMin } from './geography.js'
 import type { Pipe, Sender } from './geography.js'
 import type { Links } from './links.js'
@@ -15,6 +16,8 @@ const dialMs = 3_000
 const retransmitMs = 200
 /** How often a blocked stream checks whether its link is open again. */
 const blockedLookMs = 40
+/** Like the real network, this one cuts what a dialler sends into pieces, though only between zones. */
+const { pieceBytesMax } = transportLimits
 /** Overwrites a borrowed message after delivery, to expose handlers that keep it. */
 const poison = 0xcc
 
@@ -146,11 +149,12 @@ class End implements Connection, Sender {
   isClosed = false
   /** Accepted by `send` and not yet delivered. */
   inFlightBytes = 0
-  /** All bytes that have arrived at this end, including those of an incomplete message. */
-  arrivedBytes = 0
+  /** What has arrived at this end of an incomplete message. */
+  pendingBytes = 0
   lastArrival = 0
   blockedSince: number | undefined
   wasFull = false
+  isWhole = false
   readonly queue: Segment[] = []
   queuedBytes = 0
   /** The messages that have not fully entered the pipe, and how much of the first one has. */
@@ -169,6 +173,7 @@ class End implements Connection, Sender {
   send(bytes: Uint8Array): boolean { return !this.isClosed && this.stream.send(this, copyBytes(bytes)) }
   bufferedBytes(): number { return Math.max(0, this.inFlightBytes - this.kernelBytes) }
   close(reason: string): void { this.stream.close(this, reason) }
+  sendWhole(): void { this.isWhole = true }
 
   sendThrough(pipe: Pipe, message: Uint8Array): void {
     this.#unsent.push(message)
@@ -227,7 +232,8 @@ class Stream {
     from.inFlightBytes += bytes.length
     if (from.inFlightBytes > from.kernelBytes) from.wasFull = true
     if (from.pipe === undefined) this.transmit(from, bytes.length, bytes, from.env.node.world.scheduler.now)
-    else from.sendThrough(from.pipe, bytes)
+    else if (from !== this.left || from.isWhole) from.sendThrough(from.pipe, bytes)
+    else for (let at = 0; at < bytes.length; at += pieceBytesMax) from.sendThrough(from.pipe, bytes.subarray(at, at + pieceBytesMax))
     return true
   }
 
@@ -287,8 +293,11 @@ class Stream {
       return
     }
     if (to.isClosed) return
-    to.arrivedBytes += bytes
-    if (message === undefined) return
+    to.pendingBytes = message === undefined ? to.pendingBytes + bytes : 0
+    if (message === undefined) {
+      if (to === this.left) node.enter(to.env, () => { if (!to.isClosed) to.handler?.onProgress?.(to.pendingBytes) })
+      return
+    }
     node.world.trace.mix(message.length * 31 + (message[message.length >> 1] ?? 0))
     node.enter(to.env, () => {
       if (to.isClosed) return

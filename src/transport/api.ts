@@ -14,8 +14,21 @@ export type CallResult<N extends RpcName> =
 
 export interface CallOptions {
   readonly timeoutMs: number
+  /**
+   * Makes `timeoutMs` the limit of an attempt, and this the caller's own, which is never exceeded. The attempt then also gets the
+   * round-trip time, and starts anew whenever something that holds it up makes progress: the dial, its upload, data ahead of it in
+   * either direction, or the server's replication over a slow link.
+   */
+  readonly limitMs?: number
+  /** Bulk calls stay in order, and yield to other traffic whatever their size. Any other call may overtake a larger one. */
+  readonly isBulk?: boolean
   readonly signal?: AbortSignal
 }
+
+const attemptLimitMs = 600_000
+
+/** The options of a call whose timeout only serves to detect a silent server, whatever the distance and the bandwidth. */
+export const attemptOf = (timeoutMs: number): CallOptions => ({ timeoutMs, limitMs: attemptLimitMs })
 
 /** Makes calls to one address. Connects on first use, and reconnects with backoff and jitter. */
 export interface RpcChannel {
@@ -64,12 +77,14 @@ export type RpcHandler<N extends RpcName> =
 
 export type RpcHandlers = { readonly [N in RpcName]?: RpcHandler<N> }
 
-/** Sends Raft messages without acknowledgement. They stay in order per target, and are dropped while the target is disconnected. */
+/** Sends Raft messages without acknowledgement. A region's appends stay in order. All are dropped while the target is disconnected. */
 export interface RaftLinks {
   /** Queues a message until `flush`. @returns false when the target's queue is full and the message was dropped */
   send(to: StoreId, envelope: RaftEnvelope): boolean
   /** Sends the queued messages, batched per target. Call it at the end of a turn. */
   flush(): void
+  /** Whether entries are queued for a slow link and moving, or were a moment ago. A write may then take any time, and still succeed. */
+  isReplicating?(): boolean
 }
 
 export type { RequestContext }

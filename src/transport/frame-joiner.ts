@@ -12,7 +12,7 @@ export interface FrameSink {
   push(frames: Uint8Array, arrivedAtMs: number): void
 }
 
-interface JoinerParts {
+export interface JoinerParts {
   readonly unfinished: UnfinishedFrames
   readonly slab: ByteSlab
   /** This node's own Hello. */
@@ -93,6 +93,7 @@ export class FrameJoiner {
 
   /** Continues the incomplete frame. @returns how many bytes of the message belonged to it */
   #goOn(message: Uint8Array, nowMs: number): number {
+    if (this.#isCounted) this.#all.advance(this.#owner, message.length, nowMs)
     for (let at = 0; at < message.length;) {
       const part = message.subarray(at, at + this.#dueBytes - this.#length)
       this.#append(part)

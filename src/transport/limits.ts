@@ -12,12 +12,18 @@ export const transportLimits = {
    */
   pieceBytesMax: 16 << 10,
 
-  /** The time from the start of a dial until the other side's Hello must arrive. */
+  /** The time allowed for each step of a dial: TCP, TLS, the WebSocket upgrade, and the other side's Hello. */
   handshakeMsMax: 3_000,
   /** The interval of liveness checks on a connection. */
   beatMs: 1_000,
   /** After this many intervals without any input, despite pings, the connection is considered dead. */
   silentBeatsMax: 3,
+  /** A server that receives bytes and has had nothing to send for this long sends a Receipt. */
+  receiptMs: 400,
+  /** A ping that takes this much longer than two round trips is queued behind data. */
+  pingLateMs: 250,
+  /** Frames above this size are sent in segments even on a local path, which may be slow too. */
+  unpacedBytesMax: 2 << 20,
 
   backoffMsMin: 50,
   backoffMsMax: 2_000,
@@ -50,7 +56,7 @@ export const transportLimits = {
   /** A connection that sends nothing for this long, not even a pong, is closed. */
   silentMsMax: 120_000,
 
-  /** Raft bytes queued for one store, including those in its socket. Entries and snapshots may use half of it. */
+  /** Raft bytes queued for one store, including those in its socket. Entries and snapshots may use half, and small ones more. */
   raftQueueBytesMax: 64 << 20,
   /** Raft batches are split into frames of this size, so that the receiver can start before all has arrived. */
   raftFrameBytesSoft: 512 << 10,
@@ -70,9 +76,9 @@ export interface ServerBudgets {
   readonly requestBytesMax: number
   /** Queued requests. Above it, a connection that has more than 1 MiB queued and sends more is closed. */
   readonly inboxBytesMax: number
-  /** Incomplete frames. Above it, the connection with the oldest one is closed. */
+  /** Incomplete frames. Above it, the connection with the slowest one is closed. */
   readonly unfinishedBytesMax: number
-  /** The time allowed between the start and the end of a frame. */
+  /** How far an incomplete frame may fall behind the minimum rate. */
   readonly unfinishedMsMax: number
   /** The time allowed for a connection's handshake, and the bytes that it may send until then. */
   readonly helloMsMax: number

@@ -7,12 +7,15 @@ import type { FrameError } from '../wire/frame.js'
 import { FrameWriter } from '../wire/frame-writer.js'
 import { FrameKind, responseBit } from '../wire/messages.js'
 import type { Hello } from '../wire/messages.js'
+import { Framing, PacingKind, ReceiptFlag, encodeReceipt, hasSegments, hasZstd } from '../wire/segments.js'
 import { setDeadline } from './deadline.js'
 import { DiallerHandshake } from './handshake.js'
 import type { ClusterSecret } from './handshake.js'
 import type { LinkLog } from './link-log.js'
 import { transportLimits } from './limits.js'
 import type { PeerPath } from './peers/peer-path.js'
+import type { Compression } from './segments/compression.js'
+import { SegmentSender } from './segments/segment-sender.js'
 
 export interface LinkOwner {
   /** Checks that the remote node is the intended one. @returns the reason if it is not */
@@ -39,10 +42,15 @@ export interface LinkParts {
   /** Shared by all of the owner's connections to this address. */
   readonly log: LinkLog
   readonly path: PeerPath
+  /** Used for segments to another zone, if the other side has it too. */
+  readonly compression?: Compression | undefined
 }
 
 /** The request id of the link's own pings. Callers' ids start at 1. */
 const pingId = 0
+const pingsTrackedMax = 256
+/** The path is slow if this many receipts arrive ahead of one late ping. A single one may follow a pause of the server. */
+const lateReceiptsMin = 2
 
 /**
  * One outgoing connection: its handshake, keep-alive pings and protocol errors. A link never redials; its owner creates a new one.
@@ -50,10 +58,15 @@ const pingId = 0
  *   dialling → (open) → greeting → (their Hello) → ready → down
  */
 export class Link implements ConnectionHandler {
+  /** Set once the link is ready, if the other side accepts segments. */
+  segments: SegmentSender | undefined
+  /** The last time at which something that holds up all calls made progress: the dial, a backlog, or the server's replication. */
+  progressAtMs = -Infinity
   readonly #env: Env
   readonly #owner: LinkOwner
   readonly #log: LinkLog
   readonly #path: PeerPath
+  readonly #compression: Compression | undefined
   readonly #handshake: DiallerHandshake
   readonly #connection: Connection
   readonly #reader = new FrameReader()
@@ -67,21 +80,29 @@ export class Link implements ConnectionHandler {
   #isPinged = false
   #silentBeats = 0
   #pings: FrameWriter | undefined
+  /** When the unanswered pings were sent, oldest first. */
+  readonly #pingTimes: number[] = []
+  #lateReceipts = 0
+  #receivedBytes = 0
+  /** The bytes that have arrived of an incomplete frame. */
+  #pendingBytes = 0
   #backlogBytes = 0
   #sentBytes = 0
   #drainedBytes = 0
 
-  constructor({ env, address, hello, secret, log, path }: LinkParts, owner: LinkOwner) {
+  constructor({ env, address, hello, secret, log, path, compression }: LinkParts, owner: LinkOwner) {
+    this.#compression = compression
     this.#path = path
     this.#log = log
     this.#env = env
     this.#owner = owner
-    this.#handshake = new DiallerHandshake(env.random, hello, secret)
-    this.#timer = setDeadline(env, transportLimits.handshakeMsMax, () => this.#fail('no Hello in time'))
+    this.#handshake = new DiallerHandshake(env.random, () => ({ framing: Framing.Segments, ...hello() }), secret)
+    this.#awaitStep()
     this.#connection = env.network.dial(address, this)
   }
 
   get isReady(): boolean { return this.#state === 'ready' }
+  get isMidFrame(): boolean { return this.#pendingBytes > 0 }
   get isSilent(): boolean { return (this.#silentBeats > 0 || this.#isPingLate) && !this.#wasHeard }
 
   /** @returns false if the connection is lost, in which case onDown follows */
@@ -103,14 +124,41 @@ export class Link implements ConnectionHandler {
   onOpen(): void {
     if (this.#state !== 'dialling') return
     this.#state = 'greeting'
-    this.#greetedAtMs = this.#env.clock.monotonicMs()
+    this.#greetedAtMs = this.progressAtMs = this.#env.clock.monotonicMs()
+    this.#awaitStep()
     const w = new FrameWriter()
     encodeHello(this.#handshake.greeting, w)
     this.#connection.send(w.view())
   }
 
-  onMessage(bytes: Uint8Array): void {
+  onProgress(pendingBytes: number): void {
+    if (this.#state === 'dialling') {
+      this.progressAtMs = this.#env.clock.monotonicMs()
+      return this.#awaitStep()
+    }
+    this.#pendingBytes = pendingBytes
+    this.#onInput()
+  }
+
+  #awaitStep(): void {
+    this.#timer?.cancel()
+    this.#timer = setDeadline(this.#env, transportLimits.handshakeMsMax, () => this.#fail('no Hello in time'))
+  }
+
+  /** Input that arrives ahead of a late pong shows a backlog that is moving. */
+  #onInput(): void {
     this.#wasHeard = true
+    if (this.#pingTimes.length > 0 && this.#isBacklogged()) this.progressAtMs = this.#env.clock.monotonicMs()
+  }
+
+  #isBacklogged(): boolean {
+    return this.#env.clock.monotonicMs() - (this.#pingTimes[0] ?? Infinity) > transportLimits.pingLateMs + 2 * this.#path.rttMs
+  }
+
+  onMessage(bytes: Uint8Array): void {
+    this.#onInput()
+    this.#pendingBytes = 0
+    this.#receivedBytes += bytes.length
     this.#path.receivedBytes += bytes.length
     const stranger = this.#handshake.recheck()
     if (stranger !== undefined) return this.#protocolError(stranger)
@@ -135,13 +183,26 @@ export class Link implements ConnectionHandler {
     switch (frame.kind) {
       case FrameKind.Hello: return this.#onHello(frame)
       case FrameKind.ProtocolError: return this.#onProtocolError(frame)
+      case PacingKind.Receipt: return this.#onReceipt(frame)
       case FrameKind.Ping | responseBit:
         if (frame.requestId === pingId) return this.#onPong(frame)
     }
     return this.#state === 'ready' ? this.#owner.onFrame(frame) : { kind: 'UnknownKind', frameKind: frame.kind }
   }
 
+  #onReceipt({ kind, flags, requestId: count }: FrameReader): FrameError | undefined {
+    if (this.#state !== 'ready') return { kind: 'UnknownKind', frameKind: kind }
+    const nowMs = this.#env.clock.monotonicMs()
+    if ((flags & ReceiptFlag.Replicating) !== 0) this.progressAtMs = nowMs
+    if (this.#isBacklogged() && ++this.#lateReceipts >= lateReceiptsMin) this.#path.markSlow(nowMs)
+    // A forwarding node sends empty receipts even if the target knows none.
+    const isValid = this.segments?.onReceipt(count) ?? count === 0
+    return isValid ? undefined : { kind: 'BadBody', path: `Receipt: ${count} segments were not sent` }
+  }
+
   #onPong(frame: FrameReader): FrameError | undefined {
+    this.#pingTimes.shift()
+    this.#lateReceipts = 0
     const pong = this.#decoder.decodeResponse('Ping', frame)
     if (!pong.ok) return pong.error
     if (pong.value.ok) this.#path.addRtt(Math.max(0, this.#env.clock.monotonicMs() - pong.value.value.sentAtMs))
@@ -165,9 +226,13 @@ export class Link implements ConnectionHandler {
       this.send(w.view())
     }
     this.#state = 'ready'
-    this.#readyAtMs = this.#env.clock.monotonicMs()
+    this.#readyAtMs = this.progressAtMs = this.#env.clock.monotonicMs()
     this.#path.addRtt(this.#readyAtMs - this.#greetedAtMs)
     this.#path.connections++
+    if (hasSegments(hello.value) && hasSegments(this.#handshake.greeting)) {
+      const compression = hasZstd(hello.value) ? this.#compression : undefined
+      this.segments = new SegmentSender({ env: this.#env, path: this.#path, compression, send: bytes => { this.send(bytes) } })
+    }
     this.#timer?.cancel()
     this.#timer = this.#env.setTimer(transportLimits.beatMs, this.#beat, true)
     this.#log.ready()
@@ -199,7 +264,7 @@ export class Link implements ConnectionHandler {
     this.#silentBeats = this.#wasHeard || !this.#isPinged || isDraining ? 0 : this.#silentBeats + 1
     this.#wasHeard = this.#isPingLate = false
     if (this.#silentBeats >= transportLimits.silentBeatsMax) return this.#fail('no response to pings')
-    this.#isPinged = this.#owner.expectsAnswers()
+    this.#isPinged = this.#owner.expectsAnswers() || this.segments?.awaitsReceipt === true
     if (this.#isPinged) this.#ping()
     if (this.#silentBeats > 0) this.#owner.onSilent?.()
     const isWatched = this.#isPinged && this.#backlogBytes === 0 && this.#owner.onSilent !== undefined
@@ -228,7 +293,11 @@ export class Link implements ConnectionHandler {
   #ping(): void {
     const w = this.#pings ??= new FrameWriter()
     w.reset()
-    encodeRequest('Ping', pingId, { sentAtMs: this.#env.clock.monotonicMs() }, w)
+    const sentAtMs = this.#env.clock.monotonicMs()
+    // The server is still sending what came before the last ping. Show it that this side is reading.
+    if (this.segments !== undefined && this.#pingTimes.length > 0) encodeReceipt(0, this.#receivedBytes + this.#pendingBytes, w)
+    if (this.#pingTimes.length < pingsTrackedMax) this.#pingTimes.push(sentAtMs)
+    encodeRequest('Ping', pingId, { sentAtMs }, w)
     this.send(w.view())
   }
 
@@ -247,6 +316,7 @@ export class Link implements ConnectionHandler {
 
   #end(): void {
     if (this.#state === 'ready') this.#path.connections--
+    this.segments?.close()
     this.#state = 'down'
     this.#timer?.cancel()
     this.#timer = undefined

@@ -10,6 +10,7 @@ import type { ClusterSecret } from './handshake.js'
 import { PeerPaths } from './peers/peer-paths.js'
 import { RaftTarget, raftCounterNames } from './raft-target.js'
 import type { RaftTargetParts } from './raft-target.js'
+import type { Compression } from './segments/compression.js'
 
 export interface RaftLinksOptions {
   readonly env: Env
@@ -18,6 +19,8 @@ export interface RaftLinksOptions {
   readonly bearers?: Incarnations | undefined
   /** Shared with the node's channels to the same nodes. Default: new ones. */
   readonly paths?: PeerPaths | undefined
+  /** For messages to nodes in other zones. */
+  readonly compression?: Compression | undefined
   /** Called when an authenticated node reports a newer incarnation of this one. This process must then exit. */
   readonly onSuperseded?: (() => void) | undefined
   /** Called at every dial. undefined if the address is not known now. */
@@ -30,7 +33,15 @@ export interface RaftLinksOptions {
 
 const keptBytes = 4 << 20
 
-export type RaftLinksHandle = RaftLinks & { metrics(): Record<string, number>; close(): void }
+/** A backlog counts for this long after it last moved: longer than the interval of clients' pings, and than a commit takes. */
+const backlogAfterMs = 2_000
+
+export interface RaftLinksHandle extends RaftLinks {
+  isReplicating(): boolean
+  /** Includes those of the paths. */
+  metrics(): Record<string, number>
+  close(): void
+}
 
 export function createRaftLinks(options: RaftLinksOptions): RaftLinksHandle { return new Links(options) }
 
@@ -47,7 +58,7 @@ class Links implements RaftLinksHandle {
     const later = (tell: () => void): void => { env.defer(() => { if (!this.#isClosed) tell() }) }
     this.#parts = {
       env, hello: options.hello, secret: options.secret, bearers: options.bearers, addressOf: options.addressOf, counters: this.#counters,
-      paths: options.paths ?? new PeerPaths(),
+      paths: options.paths ?? new PeerPaths(), compression: options.compression,
       // Shared by all targets, and large enough that a turn's messages to one of them need no allocation.
       writer: new FrameWriter(limits.frameBytesMax, keptBytes),
       onUp: (to, theirs) => { later(() => options.onUp?.(to, theirs)) },
@@ -78,6 +89,12 @@ class Links implements RaftLinksHandle {
     }
   }
 
+  isReplicating(): boolean {
+    const sinceMs = this.#parts.env.clock.monotonicMs() - backlogAfterMs
+    for (const target of this.#targets.values()) if (target.backloggedAtMs > sinceMs) return true
+    return false
+  }
+
   metrics(): Record<string, number> {
     let connected = 0
     let queuedBytes = 0
@@ -87,7 +104,7 @@ class Links implements RaftLinksHandle {
     }
     return {
       ...this.#counters.read(), transport_raft_links: this.#targets.size, transport_raft_links_connected: connected,
-      transport_raft_queued_bytes: queuedBytes,
+      transport_raft_queued_bytes: queuedBytes, ...this.#parts.paths.metrics(),
     }
   }
 

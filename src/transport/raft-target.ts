@@ -1,3 +1,4 @@
+import { copyBytes } from '../common/bytes.js'
 import type { Env, Timer } from '../common/env.js'
 import type { StoreId } from '../common/ids.js'
 import { limits } from '../common/limits.js'
@@ -15,7 +16,12 @@ import { transportLimits } from './limits.js'
 import { Link } from './link.js'
 import type { LinkOwner } from './link.js'
 import { LinkLog } from './link-log.js'
+import type { PeerPath } from './peers/peer-path.js'
 import type { PeerPaths } from './peers/peer-paths.js'
+import { AppendQueues } from './segments/append-queues.js'
+import type { Compression } from './segments/compression.js'
+import { smallBytesMax } from './segments/segment-sender.js'
+import type { SegmentSender } from './segments/segment-sender.js'
 
 export interface RaftTargetParts {
   readonly env: Env
@@ -25,6 +31,7 @@ export interface RaftTargetParts {
   readonly addressOf: (to: StoreId) => string | undefined
   readonly counters: Counters
   readonly paths: PeerPaths
+  readonly compression: Compression | undefined
   /** Shared by all targets. It is empty between frames. */
   readonly writer: FrameWriter
   readonly onUp: (to: StoreId, theirs: Hello) => void
@@ -36,13 +43,14 @@ const dropped = (reason: string): string => `transport_raft_dropped_total{reason
 const droppedDown = dropped('down')
 const droppedFull = dropped('full')
 const droppedOversize = dropped('oversize')
+const droppedRepeat = dropped('repeat')
 const sentEnvelopes = 'transport_raft_envelopes_sent_total'
 const sentFrames = 'transport_raft_frames_sent_total'
 const sentBytes = 'transport_raft_sent_bytes_total'
 const linkUps = 'transport_raft_link_ups_total'
 const linkDowns = 'transport_raft_link_downs_total'
 export const raftCounterNames = [
-  droppedDown, droppedFull, droppedOversize, sentEnvelopes, sentFrames, sentBytes, linkUps, linkDowns,
+  droppedDown, droppedFull, droppedOversize, droppedRepeat, sentEnvelopes, sentFrames, sentBytes, linkUps, linkDowns,
 ]
 
 /** A generous bound for the frame header, table and list around one envelope. */
@@ -50,8 +58,9 @@ const frameOverheadBytes = 256
 const envelopeBytesMax = limits.frameBytesMax - frameOverheadBytes
 
 /**
- * The connection and queue for Raft messages to one store. Messages are sent in order or dropped, so priority applies only at
- * admission: entries and snapshots are dropped when the queue is half full, and other messages when it is full.
+ * The connection and queue for Raft messages to one store. On a fast local path all messages are sent in order. On any other, appends
+ * wait in AppendQueues, and votes, heartbeats and responses overtake them. Large entries and snapshots are dropped when the queue is
+ * half full, small ones at three quarters, and other messages when it is full.
  */
 export class RaftTarget implements LinkOwner {
   /** Whether it is in RaftLinks' list of targets to flush. */
@@ -59,6 +68,9 @@ export class RaftTarget implements LinkOwner {
   readonly #parts: RaftTargetParts
   readonly #env: Env
   readonly #backoff: Backoff
+  readonly #path: PeerPath
+  /** Set while the link is ready, if it has segments. */
+  #appends: AppendQueues | undefined
   #log: LinkLog | undefined
   #link: Link | undefined
   #leave: (() => void) | undefined
@@ -75,11 +87,15 @@ export class RaftTarget implements LinkOwner {
     this.#parts = parts
     this.#env = parts.env
     this.#backoff = new Backoff(parts.env)
+    this.#path = parts.paths.to(to)
   }
 
   get isUp(): boolean { return this.#link !== undefined && this.#link.isReady }
 
-  queuedBytes(): number { return this.#queueBytes + (this.#link?.bufferedBytes() ?? 0) }
+  /** When a backlog of messages last moved. */
+  get backloggedAtMs(): number { return this.#link?.segments?.backloggedAtMs ?? -Infinity }
+
+  queuedBytes(): number { return this.#queueBytes + (this.#appends?.bytes ?? 0) + (this.#link?.bufferedBytes() ?? 0) }
 
   /** @returns false if the message was dropped */
   send(envelope: RaftEnvelope): boolean {
@@ -101,6 +117,7 @@ export class RaftTarget implements LinkOwner {
   flush(): void {
     const link = this.#link
     if (link === undefined || !link.isReady || this.#queue.length === 0) return
+    if (this.#appends !== undefined) this.#divert(this.#appends)
     let from = 0
     while (from < this.#queue.length && this.isUp) {
       const to = this.#frameEnd(from)
@@ -108,6 +125,7 @@ export class RaftTarget implements LinkOwner {
       from = to
     }
     this.#clearQueue()
+    link.segments?.pump()
     this.#bufferedBytes = link.isReady ? link.bufferedBytes() : 0
   }
 
@@ -115,7 +133,7 @@ export class RaftTarget implements LinkOwner {
     this.#isClosed = true
     this.#dialTimer?.cancel()
     this.#link?.close('closed by its owner')
-    this.#link = undefined
+    this.#link = this.#appends = undefined
     this.#leave?.()
     this.#clearQueue()
   }
@@ -138,6 +156,8 @@ export class RaftTarget implements LinkOwner {
 
   onReady(theirs: Hello): void {
     this.#leave = this.#parts.bearers?.enter(theirs, () => { this.#dropLink(olderLife(theirs)) })
+    const segments = this.#link?.segments
+    this.#appends = segments && this.#queuesOn(segments)
     this.#parts.counters.add(linkUps)
     this.#parts.onUp(this.to, theirs)
     this.flush()
@@ -155,7 +175,8 @@ export class RaftTarget implements LinkOwner {
     this.#link = undefined
     this.#leave?.()
     this.#bufferedBytes = 0
-    this.#parts.counters.add(droppedDown, this.#queue.length)
+    this.#parts.counters.add(droppedDown, this.#queue.length + (this.#appends?.count ?? 0))
+    this.#appends = undefined
     this.#clearQueue()
     this.#backoff.onDown(aliveMs)
     if (aliveMs > 0) {
@@ -188,8 +209,8 @@ export class RaftTarget implements LinkOwner {
       this.#backoff.onDown(0)
       return
     }
-    const { hello, secret, paths } = this.#parts
-    this.#link = new Link({ env: this.#env, address, hello, secret, log: this.#logOf(address), path: paths.to(this.to) }, this)
+    const { hello, secret, compression } = this.#parts
+    this.#link = new Link({ env: this.#env, address, hello, secret, log: this.#logOf(address), path: this.#path, compression }, this)
   }
 
   /** The store's address may have changed. */
@@ -203,7 +224,8 @@ export class RaftTarget implements LinkOwner {
   #hasRoom(envelope: RaftEnvelope, bytes: number): boolean {
     const { message } = envelope
     const isBulk = message.entries.length > 0 || message.snapshot !== undefined
-    const max = isBulk ? transportLimits.raftQueueBytesMax / 2 : transportLimits.raftQueueBytesMax
+    const share = !isBulk ? 1 : bytes <= smallBytesMax && this.#appends?.isEmpty === false ? 3 / 4 : 1 / 2
+    const max = share * transportLimits.raftQueueBytesMax - (this.#appends?.bytes ?? 0)
     if (this.#queueBytes + this.#bufferedBytes + bytes <= max) return true
     this.#bufferedBytes = this.#link?.bufferedBytes() ?? 0
     return this.#queueBytes + this.#bufferedBytes + bytes <= max
@@ -222,6 +244,32 @@ export class RaftTarget implements LinkOwner {
       this.#queueBytes -= this.#sizes.shift()!
       this.#parts.counters.add(droppedDown)
     }
+  }
+
+  /** Moves the messages that must be paced from the queue to `appends`. */
+  #divert(appends: AppendQueues): void {
+    const nowMs = this.#env.clock.monotonicMs()
+    const needsPacing = this.#path.needsPacing(nowMs)
+    const { unpacedBytesMax } = transportLimits
+    if (!needsPacing && appends.isEmpty && this.#queueBytes <= unpacedBytesMax) return
+    const [queue, sizes] = [this.#queue, this.#sizes]
+    this.#clearQueue()
+    queue.forEach((envelope, at) => {
+      const bytes = sizes[at]!
+      if (!appends.takes(envelope, needsPacing || bytes > unpacedBytesMax)) this.#push(envelope, bytes)
+      else if (!appends.push(envelope, nowMs)) this.#drop(droppedRepeat)
+    })
+  }
+
+  #queuesOn(segments: SegmentSender): AppendQueues {
+    return new AppendQueues(segments, {
+      encode: envelopes => {
+        const frame = this.#encode(envelopes) ? copyBytes(this.#parts.writer.view()) : undefined
+        this.#parts.writer.reset()
+        return frame
+      },
+      overdueAtMs: () => this.#env.clock.monotonicMs() + transportLimits.beatMs + 2 * this.#path.rttMs,
+    })
   }
 
   #clearQueue(): void {
@@ -244,17 +292,25 @@ export class RaftTarget implements LinkOwner {
   }
 
   #sendFrame(link: Link, envelopes: readonly RaftEnvelope[]): void {
+    if (!this.#encode(envelopes)) return
+    const { writer } = this.#parts
+    if (link.segments === undefined) link.send(writer.view())
+    else link.segments.sendControl(writer.view())
+    writer.reset()
+  }
+
+  /** Leaves the frame in the shared writer. @returns false if it is too large */
+  #encode(envelopes: readonly RaftEnvelope[]): boolean {
     const { writer, counters } = this.#parts
     writer.reset()
     if (encodeRaft(envelopes, writer) !== undefined) {
       counters.add(droppedOversize, envelopes.length)
-      return
+      return false
     }
     counters.add(sentFrames)
     counters.add(sentEnvelopes, envelopes.length)
     counters.add(sentBytes, writer.length)
-    link.send(writer.view())
-    writer.reset()
+    return true
   }
 
   #drop(counter: string): false {

@@ -14,6 +14,9 @@ import { Link } from './link.js'
 import type { LinkOwner } from './link.js'
 import { LinkLog } from './link-log.js'
 import { PeerPath } from './peers/peer-path.js'
+import type { Compression } from './segments/compression.js'
+import { Stream, smallBytesMax, streamFor } from './segments/segment-sender.js'
+import type { Outgoing, SegmentSender } from './segments/segment-sender.js'
 
 export interface ChannelOptions {
   readonly env: Env
@@ -26,6 +29,8 @@ export interface ChannelOptions {
   readonly aborts?: AbortWatch | undefined
   /** Shared by a node's connections to one other node. Default: a new one. */
   readonly path?: PeerPath | undefined
+  /** For a node's requests to a node in another zone. */
+  readonly compression?: Compression | undefined
 }
 
 /** Creates a channel. It connects on the first call. */
@@ -34,10 +39,19 @@ export function openChannel(options: ChannelOptions): RpcChannel { return new Ch
 interface Call {
   readonly id: number
   readonly name: RpcName
-  readonly deadlineMs: number
+  /** When it was made, or its last segment was sent. */
+  sinceMs: number
+  deadlineMs: number
+  readonly timeoutMs: number
+  /** How much later the deadline may still be set. */
+  spareMs: number
+  /** Its deadline has been extended once for a frame that was arriving, which might have been its response. */
+  hadGrace: boolean
+  readonly isBulk: boolean
   done: (result: CallResult<RpcName>) => void
-  /** The encoded request, while it waits for a connection. */
+  /** The encoded request, while it waits for a connection or is being sent in segments. */
   frame: Uint8Array | undefined
+  outgoing: Outgoing | undefined
   signal: AbortSignal | undefined
   onAbort: (() => void) | undefined
 }
@@ -50,7 +64,8 @@ const answered = (): void => {}
 /**
  * Makes calls to one address. Each is encoded immediately: into the writer if there is a connection, to be flushed at the end
  * of the event-loop iteration, or else into its own buffer until there is one. The caller may therefore change the request
- * afterwards, and a call that fails while it waits for a connection was certainly not executed.
+ * afterwards, and a call that fails while it waits for a connection was certainly not executed. On a path that needs pacing, a large
+ * request is sent in segments, which later calls overtake. It too was not executed unless its last segment was sent.
  */
 // hot path: bench/micro/transport.ts
 class Channel implements RpcChannel, LinkOwner {
@@ -65,6 +80,7 @@ class Channel implements RpcChannel, LinkOwner {
   readonly #decoder = new FrameDecoder()
   readonly #log: LinkLog
   readonly #path: PeerPath
+  readonly #compression: Compression | undefined
   #link: Link | undefined
   #dialTimer: Timer | undefined
   /** The pending calls, in order. Those without a `frame` are sent or in the writer. */
@@ -87,6 +103,7 @@ class Channel implements RpcChannel, LinkOwner {
     this.#backoff = new Backoff(options.env)
     this.#log = new LinkLog(options.env, options.address)
     this.#path = options.path ?? new PeerPath()
+    this.#compression = options.compression
     this.#aborts = options.aborts ?? new AbortWatch()
   }
 
@@ -105,18 +122,27 @@ class Channel implements RpcChannel, LinkOwner {
     const isConnected = this.isConnected
     if (isConnected && writer.length >= transportLimits.messageBytesSoft) this.#flush()
     const id = this.#nextId
+    const start = writer.length
     const excess = encodeRequest(name, id, request, writer)
     if (excess !== undefined) return this.#later(answer, { answered: true, result: err(excess) })
     this.#nextId++
+    const { timeoutMs, limitMs } = options
+    const sinceMs = this.#env.clock.monotonicMs()
     const call: Call = {
-      id, name, deadlineMs: this.#env.clock.monotonicMs() + options.timeoutMs, done: answer,
-      frame: undefined, signal: undefined, onAbort: undefined,
+      id, name, sinceMs, deadlineMs: sinceMs + timeoutMs, timeoutMs, spareMs: limitMs === undefined ? 0 : limitMs - timeoutMs,
+      hadGrace: false, isBulk: options.isBulk === true, done: answer,
+      frame: undefined, outgoing: undefined, signal: undefined, onAbort: undefined,
     }
     this.#calls.set(id, call)
-    if (call.deadlineMs < this.#sweepAtMs) this.#armSweep(call.deadlineMs, options.timeoutMs)
+    if (call.deadlineMs < this.#sweepAtMs) this.#armSweep(call.deadlineMs, timeoutMs)
     if (options.signal !== undefined) this.#listen(call, options.signal)
-    if (isConnected) this.#scheduleFlush()
-    else this.#wait(call)
+    if (!isConnected) return this.#wait(call)
+    const segments = this.#segmentsFor(call, writer.length - start)
+    if (segments !== undefined) {
+      this.#park(call, start)
+      this.#enqueue(call, segments)
+    }
+    this.#scheduleFlush()
   }
 
   breakOff(reason: string): void {
@@ -150,11 +176,15 @@ class Channel implements RpcChannel, LinkOwner {
   onReady(): void {
     for (const call of this.#calls.values()) {
       if (call.frame === undefined) continue
+      const segments = this.#segmentsFor(call, call.frame.length)
+      if (segments !== undefined) {
+        this.#enqueue(call, segments)
+        continue
+      }
       if (this.#writer.length >= transportLimits.messageBytesSoft) this.#flush()
       this.#writer.append(call.frame)
-      call.frame = undefined
+      this.#unpark(call)
     }
-    this.#waitingBytes = 0
     this.#flush()
   }
 
@@ -164,6 +194,7 @@ class Channel implements RpcChannel, LinkOwner {
     if (call === undefined) return undefined
     const result = this.#decoder.decodeResponse(call.name, frame)
     if (!result.ok) return result.error
+    if (call.frame !== undefined) return { kind: 'BadBody', path: 'a response to a request that was not sent' }
     this.#calls.delete(call.id)
     if (call.signal !== undefined) this.#forget(call)
     // Clear `done`: a long-lived Map's outgrown tables keep their entries, and so the caller's closure, until a full GC.
@@ -209,10 +240,44 @@ class Channel implements RpcChannel, LinkOwner {
 
   /** Parks a call until there is a connection. The writer holds only this call's frame. */
   #wait(call: Call): void {
-    call.frame = copyBytes(this.#writer.view())
-    this.#writer.reset()
-    this.#waitingBytes += call.frame.length
+    this.#park(call, 0)
     this.#dialWhenDue()
+  }
+
+  /** Moves the call's frame, which is the writer's last, into a buffer of its own. */
+  #park(call: Call, start: number): void {
+    call.frame = copyBytes(this.#writer.view(start))
+    if (start === 0) this.#writer.reset()
+    else this.#writer.dropFrame()
+    this.#waitingBytes += call.frame.length
+  }
+
+  #unpark(call: Call): void {
+    this.#waitingBytes -= call.frame!.length
+    call.frame = call.outgoing = undefined
+  }
+
+  /** @returns the link's segments, if the call is to be sent in them */
+  #segmentsFor({ isBulk }: Call, bytes: number): SegmentSender | undefined {
+    if (bytes <= smallBytesMax && !isBulk) return undefined
+    const segments = this.#link?.segments
+    const isPaced = bytes > transportLimits.unpacedBytesMax || this.#path.needsPacing(this.#env.clock.monotonicMs())
+    return isPaced || (isBulk && segments?.isEmpty(Stream.Large) === false) ? segments : undefined
+  }
+
+  #enqueue(call: Call, segments: SegmentSender): void {
+    const frame = call.frame!
+    call.outgoing = {
+      frame: () => frame,
+      onWritten: () => {
+        this.#unpark(call)
+        this.#flushedId = Math.max(this.#flushedId, call.id)
+        call.sinceMs = this.#env.clock.monotonicMs()
+      },
+    }
+    // Earlier bulk calls may still be in the writer.
+    if (call.isBulk) this.#flushWriter()
+    segments.enqueue(call.isBulk ? Stream.Large : streamFor(frame.length), call.outgoing)
   }
 
   #dialWhenDue(): void {
@@ -227,7 +292,7 @@ class Channel implements RpcChannel, LinkOwner {
 
   #dial(): void {
     const parts = { env: this.#env, address: this.address, hello: this.#hello, secret: this.#secret, log: this.#log, path: this.#path }
-    this.#link = new Link(parts, this)
+    this.#link = new Link({ ...parts, compression: this.#compression }, this)
   }
 
   #scheduleFlush(): void {
@@ -242,6 +307,11 @@ class Channel implements RpcChannel, LinkOwner {
   }
 
   #flush(): void {
+    this.#flushWriter()
+    this.#link?.segments?.pump()
+  }
+
+  #flushWriter(): void {
     const link = this.#link
     if (link === undefined || this.#writer.length === 0) return
     // If the connection is lost, flushedId stays, so these calls count as not sent. onDown follows.
@@ -259,7 +329,8 @@ class Channel implements RpcChannel, LinkOwner {
     this.#calls.delete(call.id)
     this.#forget(call)
     if (call.frame !== undefined) {
-      this.#waitingBytes -= call.frame.length
+      if (call.outgoing !== undefined) this.#link?.segments?.withdraw(call.outgoing)
+      this.#unpark(call)
       return failed(kind, false, reason)
     }
     // The request is in the writer or already sent.
@@ -296,11 +367,32 @@ class Channel implements RpcChannel, LinkOwner {
     this.#sweepTimer = this.#env.setTimer(Math.min(Math.max(inMs, sweepMsMin), timerMsMax), this.#sweep)
   }
 
+  #extend(call: Call, nowMs: number): void {
+    const link = this.#link
+    if (link === undefined) return
+    const movedAtMs = Math.max(link.progressAtMs, call.sinceMs, call.outgoing === undefined ? -Infinity : link.segments!.movedAtMs)
+    this.#postpone(call, movedAtMs + call.timeoutMs + this.#path.rttMs)
+    if (call.deadlineMs <= nowMs && link.isMidFrame && !call.hadGrace) {
+      // By then a ping will have shown whether there is a backlog.
+      call.hadGrace = true
+      this.#postpone(call, nowMs + 2 * (transportLimits.beatMs + this.#path.rttMs))
+    }
+    if (call.deadlineMs > nowMs) this.#path.extensions++
+  }
+
+  #postpone(call: Call, untilMs: number): void {
+    const byMs = Math.min(untilMs - call.deadlineMs, call.spareMs)
+    if (!(byMs > 0)) return
+    call.deadlineMs += byMs
+    call.spareMs -= byMs
+  }
+
   readonly #sweep = (): void => {
     const nowMs = this.#env.clock.monotonicMs()
     const expired: Call[] = []
     let nextMs = Infinity
     for (const call of this.#calls.values()) {
+      if (call.deadlineMs <= nowMs && call.spareMs > 0) this.#extend(call, nowMs)
       if (call.deadlineMs <= nowMs) expired.push(call)
       else if (call.deadlineMs < nextMs) nextMs = call.deadlineMs
     }

@@ -5,6 +5,7 @@ import { FrameDecoder } from '../wire/codec.js'
 import { features } from '../wire/features.js'
 import { frameErrorKinds } from '../wire/frame.js'
 import type { Hello, RaftEnvelope } from '../wire/messages.js'
+import { Framing } from '../wire/segments.js'
 import { ResponseMemory } from './response-memory.js'
 import type { RpcHandlers } from './api.js'
 import type { Incarnations } from './incarnations.js'
@@ -12,6 +13,7 @@ import { Counters } from './counters.js'
 import type { ClusterSecret } from './handshake.js'
 import { defaultBudgets, transportLimits } from './limits.js'
 import type { ServerBudgets } from './limits.js'
+import type { Compression } from './segments/compression.js'
 import { ServerConnection } from './server-connection.js'
 import { damageCounter } from './server-parts.js'
 import type { ServerParts } from './server-parts.js'
@@ -37,6 +39,10 @@ export interface RpcServerOptions {
   /** Receives Raft messages from other nodes; the bytes are owned. Without it, Raft frames are refused. */
   readonly onRaft?: ((envelope: RaftEnvelope) => void) | undefined
   readonly budgets?: ServerBudgets | undefined
+  /** Lets other nodes send compressed segments. */
+  readonly compression?: Compression | undefined
+  /** Whether this node's Raft entries are queued for a slow link, and moving. Clients then extend their attempts. */
+  readonly isReplicating?: (() => boolean) | undefined
   /** Whether a client's connection may be relayed to this address. Default: to none. */
   readonly forwardsTo?: ((address: string) => boolean) | undefined
 }
@@ -61,6 +67,7 @@ const counterNames = [
   'transport_hello_mismatches_total', 'transport_slow_clients_total', 'transport_busy_answers_total',
   'transport_cancelled_requests_total', 'transport_denied_requests_total', 'transport_received_bytes_total', 'transport_sent_bytes_total',
   'transport_overrun_connections_total', 'transport_forged_proofs_total', 'transport_unfinished_connections_total',
+  'transport_receipts_sent_total',
 ]
 
 const warningMsMin = 1_000
@@ -69,7 +76,7 @@ const refusalAgainMs = 60_000
 const refusalsMax = 64
 
 /** Always announces the `pieces` feature, because this server reassembles frames whatever the node's own Hello says. */
-const joining = (hello: Hello): Hello => ({ ...hello, features: (hello.features ?? 0n) | features.pieces })
+const joining = (hello: Hello, framing: number): Hello => ({ framing, ...hello, features: (hello.features ?? 0n) | features.pieces })
 
 class Server implements RpcServer {
   readonly #env: Env
@@ -96,8 +103,11 @@ class Server implements RpcServer {
     this.#room = new ResponseMemory({ bytesMax: budgets.answerBytesMax, shareBytesMax: transportLimits.unreadBytesBusy })
     this.#unfinished = new UnfinishedFrames({ bytesMax: budgets.unfinishedBytesMax, msMax: budgets.unfinishedMsMax })
     this.#turns = new Turns(options.env, () => { this.#armBeat() })
+    const { compression, isReplicating = () => false } = options
+    const framing = Framing.Segments | (compression === undefined ? 0 : Framing.Zstd)
     this.#parts = {
-      env: options.env, hello: () => joining(options.hello()), secret: options.secret, bearers: options.bearers, handlers: options.handlers,
+      env: options.env, hello: () => joining(options.hello(), framing), secret: options.secret, bearers: options.bearers,
+      handlers: options.handlers, compression, isReplicating,
       onRaft: options.onRaft, budgets, counters: this.#counters, turns: this.#turns, room: this.#room, held: this.#held,
       tunnels: new Tunnels(options.env, options.forwardsTo ?? (() => false)),
       unfinished: this.#unfinished, requests: new Quota(budgets.requestBytesMax),

@@ -9,7 +9,8 @@ import type { FrameError } from '../wire/frame.js'
 import { FrameWriter } from '../wire/frame-writer.js'
 import { FrameKind, responseBit } from '../wire/messages.js'
 import type { Hello, Requests, RpcName, RpcResult } from '../wire/messages.js'
-import { accessRefusal, nodeRefusal, raftMistake } from './access.js'
+import { hasSegments } from '../wire/segments.js'
+import { accessRefusal, nodeRefusal } from './access.js'
 import { busyBackoffMs, reservedBytes, unreservedBytes, withoutValues } from './response-memory.js'
 import type { RpcHandler, RpcHandlerContext } from './api.js'
 import { CancelledRequests } from './cancelled-requests.js'
@@ -20,21 +21,20 @@ import { AcceptorHandshake, olderLife } from './handshake.js'
 import type { Refusal } from './handshake.js'
 import { Inbox } from './inbox.js'
 import { transportLimits } from './limits.js'
+import { deliverRaft } from './peers/raft-input.js'
+import { PacedInput } from './segments/paced-input.js'
 import { damageCounter } from './server-parts.js'
 import type { ServerParts } from './server-parts.js'
 import { Stall } from './stall.js'
 import { callerOf } from './tunnel.js'
 import type { Caller, Tunnel } from './tunnel.js'
-import { frameUnits, unitsOfBytes } from './turns.js'
+import { frameUnits, framesPerLook, unitsOfBytes, unitsPerLook } from './turns.js'
 import type { TurnTaker } from './turns.js'
 import type { Unfinished } from './unfinished.js'
 import { WaitingReads } from './waiting-reads.js'
 
 /** Frame kinds from this up to the response bit are requests. Lower ones are control frames. */
 const requestKindMin = 16
-/** While serving a connection, the clock is read after this many frames or work units. */
-const framesPerLook = 8
-const unitsPerLook = 64
 
 /**
  * One accepted connection. After the handshake it receives requests and Raft messages, and sends the responses of each
@@ -54,6 +54,8 @@ export class ServerConnection implements ConnectionHandler, TurnTaker, Unfinishe
   readonly #cancelled = new CancelledRequests()
   readonly #inbox: Inbox
   readonly #joiner: FrameJoiner
+  /** Set if both sides have negotiated segments. */
+  #paced: PacedInput | undefined
   readonly #large = new WaitingReads()
   deficit = 0
   /** The work units spent in the current call of `serve`. */
@@ -103,7 +105,9 @@ export class ServerConnection implements ConnectionHandler, TurnTaker, Unfinishe
     if (isGreeting && this.#inbox.bytes + this.#joiner.bytes + bytes.length > budgets.helloBytesMax) {
       return this.#protocolError(`${bytes.length} bytes before Hello; ${budgets.helloBytesMax} are allowed`)
     }
-    this.#joiner.take(bytes, env.clock.monotonicMs())
+    const nowMs = env.clock.monotonicMs()
+    this.#joiner.take(bytes, nowMs)
+    this.#paced?.onBytes(nowMs)
     if (this.#joiner.bytes > 0) this.#parts.awaitRest()
     // Serve one frame at once, so that the handshake never waits behind other connections.
     if (isGreeting) this.serve(0)
@@ -143,7 +147,6 @@ export class ServerConnection implements ConnectionHandler, TurnTaker, Unfinishe
         this.#onDamage(error)
         break
       }
-      this.#cost += frameUnits
       if (this.#cost >= limit) break
       if (isPeer || (frames % framesPerLook !== 0 && this.#cost - lookedAt < unitsPerLook)) continue
       lookedAt = this.#cost
@@ -216,6 +219,7 @@ export class ServerConnection implements ConnectionHandler, TurnTaker, Unfinishe
   /** Sends all responses of this event-loop iteration as one message. */
   flush(): void {
     this.#isDirty = false
+    if (!this.#isClosed && this.#paced?.onFlush() === true) this.#paced.writeReceipt(this.#writer)
     const writer = this.#written
     if (this.#isClosed || writer === undefined) return
     this.#written = undefined
@@ -230,14 +234,15 @@ export class ServerConnection implements ConnectionHandler, TurnTaker, Unfinishe
 
   #onFrame(frame: FrameReader): FrameError | undefined {
     const { kind } = frame
+    this.#cost += frameUnits
     if (this.#peer === undefined) return this.#onStranger(frame)
     if (kind >= requestKindMin && kind < responseBit) return this.#onRequest(frame)
     switch (kind) {
-      case FrameKind.Raft: return this.#onRaft(frame)
+      case FrameKind.Raft: return deliverRaft(this.#parts, frame, this.#peer, this.#handshake.ownRole)
       case FrameKind.Cancel: return this.#onCancel(frame)
       case FrameKind.ProtocolError: return this.#onProtocolError(frame)
     }
-    return { kind: 'UnknownKind', frameKind: kind }
+    return this.#paced === undefined ? { kind: 'UnknownKind', frameKind: kind } : this.#paced.onFrame(frame)
   }
 
   /** Handles a frame that arrives before the handshake is complete. */
@@ -286,6 +291,9 @@ export class ServerConnection implements ConnectionHandler, TurnTaker, Unfinishe
     this.#helloTimer?.cancel()
     this.#connection.admit?.(this.isPeer)
     const peer = this.#peer!
+    this.#paced = !hasSegments(peer) || !hasSegments(this.#parts.hello()) ? undefined : new PacedInput(this.#parts, {
+      connection: this, stall: this.#stall, onDue: () => { if (!this.#isHeld) this.#markDirty() }, onFrame: frame => this.#onFrame(frame),
+    })
     this.#memory.admit({ remote: this.#connection.remote, identity: this.#caller.identity, role: peer.role })
     if (peer.role === this.#handshake.ownRole) this.#leave = this.#parts.bearers?.enter(peer, () => { this.close(olderLife(peer)) })
   }
@@ -308,6 +316,7 @@ export class ServerConnection implements ConnectionHandler, TurnTaker, Unfinishe
     const read = this.#parts.decoder.decodeRequest(frame)
     if (!read.ok) return read.error
     const { request } = read.value
+    if (name === 'Ping') this.#paced?.onPing()
     const frameBytes = frame.bodyEnd - frame.bodyStart + frameHeaderBytes
     this.#cost += unitsOfBytes(frameBytes)
     this.#inFlight++
@@ -421,22 +430,6 @@ export class ServerConnection implements ConnectionHandler, TurnTaker, Unfinishe
     return undefined
   }
 
-  #onRaft(frame: FrameReader): FrameError | undefined {
-    const { onRaft, counters } = this.#parts
-    const { role, nodeId } = this.#peer!
-    // Raft runs only between nodes of the same role: stores with stores, and PD members with PD members.
-    if (onRaft === undefined || role === 'client' || role !== this.#handshake.ownRole || nodeId === 0) {
-      return { kind: 'UnknownKind', frameKind: frame.kind }
-    }
-    const envelopes = this.#parts.decoder.decodeRaft(frame)
-    if (!envelopes.ok) return envelopes.error
-    const mistake = raftMistake(envelopes.value, role, nodeId)
-    if (mistake !== undefined) return { kind: 'BadBody', path: `RaftBatch: ${mistake}` }
-    counters.add('transport_raft_envelopes_received_total', envelopes.value.length)
-    for (const envelope of envelopes.value) onRaft(envelope)
-    return undefined
-  }
-
   #onProtocolError(frame: FrameReader): FrameError | undefined {
     const said = this.#parts.decoder.decodeProtocolError(frame)
     if (!said.ok) return said.error
@@ -490,6 +483,7 @@ export class ServerConnection implements ConnectionHandler, TurnTaker, Unfinishe
     this.#helloTimer?.cancel()
     this.#leave?.()
     this.#joiner.clear()
+    this.#paced?.close()
     this.#inbox.clear()
     this.#memory.changeRequests(-this.#large.bytes)
     this.#large.clear()

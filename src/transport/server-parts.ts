@@ -12,6 +12,7 @@ import type { ClusterSecret } from './handshake.js'
 import type { Held } from './inbox.js'
 import type { ServerBudgets } from './limits.js'
 import type { Tunnels } from './tunnel.js'
+import type { Compression } from './segments/compression.js'
 import type { TurnTaker, Turns } from './turns.js'
 import type { UnfinishedFrames } from './unfinished.js'
 import type { WorkClock } from './work-clock.js'
@@ -25,6 +26,8 @@ export interface ServerParts<C extends TurnTaker> {
   readonly bearers: Incarnations | undefined
   readonly handlers: RpcHandlers
   readonly onRaft: ((envelope: RaftEnvelope) => void) | undefined
+  readonly compression: Compression | undefined
+  readonly isReplicating: () => boolean
   readonly budgets: ServerBudgets
   readonly counters: Counters
   readonly turns: Turns

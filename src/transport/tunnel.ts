@@ -16,6 +16,7 @@ import { FrameReader } from '../wire/frame.js'
 import { FrameWriter } from '../wire/frame-writer.js'
 import { FrameKind } from '../wire/messages.js'
 import type { Hello } from '../wire/messages.js'
+import { encodeReceipt, hasSegments } from '../wire/segments.js'
 import { Counters } from './counters.js'
 import { setDeadline } from './deadline.js'
 import { transportLimits } from './limits.js'
@@ -55,7 +56,8 @@ export class Tunnels {
   open(client: Connection, hello: Hello, closeClient: (reason: string) => void): Tunnel | string {
     const address = hello.forwardTo ?? ''
     const slot = hello.role !== 'client' ? 'only the connections of clients are forwarded'
-      : !this.#isTarget(address) ? `cannot forward to "${address.slice(0, 256)}": use the address of another node of this kind, as PD lists it`
+      : !this.#isTarget(address)
+        ? `cannot forward to "${address.slice(0, 256)}": use the address of another node of this kind, as PD lists it`
         : this.#slots.take(client) ?? overQuota(client, 'forwarded connections', tunnelLimits.tunnelsMax)
     if (typeof slot !== 'string') return new Tunnel(this, client, hello, slot, closeClient)
     this.counters.add(outcomeCounter('refused'))
@@ -78,6 +80,7 @@ export class Tunnel implements ConnectionHandler {
   #state: 'dialling' | 'open' | 'ended' = 'dialling'
   #heldBytes = 0
   #isPaused = false
+  #receiptAtMs = -Infinity
 
   constructor(all: Tunnels, client: Connection, hello: Hello, slot: Share, closeClient: (reason: string) => void) {
     const { identity } = client
@@ -112,6 +115,16 @@ export class Tunnel implements ConnectionHandler {
       this.#all.counters.add(outcomeCounter('opened'))
     }
     if (this.#state === 'open') this.#relay(bytes, this.#client)
+  }
+
+  /** Only whole frames are relayed. While a large one arrives, empty receipts show the client that the connection is alive. */
+  onProgress(): void {
+    const nowMs = this.#all.env.clock.monotonicMs()
+    if (this.#state !== 'open' || !hasSegments(this.#hello) || nowMs - this.#receiptAtMs < transportLimits.receiptMs) return
+    this.#receiptAtMs = nowMs
+    const writer = new FrameWriter()
+    encodeReceipt(0, 0, writer)
+    this.#relay(writer.view(), this.#client)
   }
 
   /** Called when either half has drained. */

@@ -68,10 +68,12 @@ export class DialledSocket implements Connection, MessageSink {
     const socket = tls === undefined ? connect(options)
       : connectTls({ ...options, ...tls.dialOptions(place.host), rejectUnauthorized: false }).setNoDelay(true)
     this.#tcp = socket
+    if (tls !== undefined) socket.on('connect', () => { this.#progress() })
     socket.on(tls === undefined ? 'connect' : 'secureConnect', () => {
       const problem = isVerified ? undefined : serverProblem(socket as TLSSocket, place.host)
       if (problem !== undefined) return this.#rejectServer(socket, problem)
       isVerified = true
+      this.#progress()
       socket.write(`GET / HTTP/1.1\r\nHost: ${formatAddress(place)}\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n`
         + `Sec-WebSocket-Key: ${key}\r\nSec-WebSocket-Version: 13\r\n${maxMessageHeader}: ${transportLimits.pieceBytesMax}\r\n\r\n`)
     })
@@ -114,7 +116,10 @@ export class DialledSocket implements Connection, MessageSink {
   #read(): void {
     const mistake = this.#reader.read()
     if (mistake !== undefined) this.#fail(mistake)
+    else if (this.#reader.pendingBytes > 0) this.#progress()
   }
+
+  #progress(): void { if (!this.#isEnded) this.#handler.onProgress?.(this.#reader.pendingBytes) }
 
   #fail(reason: string): void {
     this.#lastError ||= reason

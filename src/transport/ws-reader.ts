@@ -51,6 +51,8 @@ export class MessageReader {
 
   /** The bytes that are not parsed yet, for reading the handshake response. */
   get unread(): Uint8Array { return this.#slab.subarray(this.#at, this.#to) }
+  /** The bytes of an incomplete frame. */
+  get pendingBytes(): number { return this.#at - this.#start }
   skip(bytes: number): void { this.#start = this.#at += bytes }
   take(bytes: number): void { this.#to += bytes }
 

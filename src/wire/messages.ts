@@ -446,6 +446,8 @@ export interface Hello {
   readonly nodeId: number
   /** Bits of wire/features.ts; undefined: none. */
   readonly features?: bigint | undefined
+  /** Bits of `Framing` in wire/segments.ts; undefined: none. */
+  readonly framing?: number | undefined
   /** The authentication challenge, sent by a store or PD member and by the server that responds to one. */
   readonly nonce?: Uint8Array | undefined
   /** The server's response to the challenge. */
@@ -463,6 +465,7 @@ export interface Hello {
 }
 
 /** kind numbers of frames; a response is the request's kind with the top bit (0x80) set. */
+// Kinds 6 and 7 are in segments.ts.
 export const FrameKind = {
   Hello: 1, Raft: 2, ProtocolError: 3, Cancel: 4, Proof: 5,
   RawGet: 16, RawPut: 17, RawDelete: 18, RawBatchGet: 19, RawBatchPut: 20, RawBatchDelete: 21, RawScan: 22,

@@ -14,6 +14,8 @@ const types = {
 } as const satisfies Partial<Record<keyof typeof MessageType, number>>
 type WireType = (typeof types)[keyof typeof types]
 
+export const isAppend = ({ type }: Message): boolean => type === types.Append
+
 const between: readonly WireType[] = [
   types.Append, types.AppendResponse, types.Vote, types.VoteResponse, types.Heartbeat, types.HeartbeatResponse, types.TimeoutNow,
   types.PreVote, types.PreVoteResponse,

@@ -50,6 +50,7 @@ class TwoZones {
     const connection = this.#sender.env!.network.dial('b:1',
       { onOpen: () => { state.isOpen = true }, onMessage: () => undefined, onClose: () => undefined })
     while (!state.isOpen && this.scheduler.step(Infinity));
+    connection.sendWhole?.()
     return connection
   }
 }

@@ -285,8 +285,10 @@ t.test('a connection that does not take bytes fills up, and takes calls again wh
   }
   t.same(ends, ['QueueFull sent=false', 'QueueFull sent=false', 'QueueFull sent=false', 'QueueFull sent=false'])
   s.dialler().unstall()
+  // Requests of this size go in segments, which takes several round trips.
+  s.world.run(200)
   send()
-  s.world.run(10)
+  s.world.run(100)
   t.same(ends.slice(4), Array.from({ length: fitting + 1 }, () => 'ok'))
 })
 

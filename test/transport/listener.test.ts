@@ -110,7 +110,7 @@ t.test('a frame that does not end in time, in words; one that does is served', a
   quick.socket.write(bytes.subarray(50 * kib))
   await until('served', () => served() === 1)
   await until('ended', () => slow.isEnded())
-  t.match(slow.heard(), /a frame is still incomplete 3 s after its beginning/)
+  t.match(slow.heard(), /a frame is still incomplete, and 3 s behind the minimum rate/)
   t.notOk(quick.isEnded())
 })
 

@@ -82,7 +82,7 @@ t.test('a frame that is not finished in time ends its connection, in words; othe
   t.notOk(slow.isEnded())
   t.ok(rpc.metrics().transport_unfinished_bytes! >= 90 * kib)
   world.run(4_000)
-  t.match(slow.heard().at(-1), /ProtocolError: a frame is still incomplete 30 s after its beginning/)
+  t.match(slow.heard().at(-1), /ProtocolError: a frame is still incomplete, and 30 s behind the minimum rate of 8000 bytes per second/)
   t.ok(slow.isEnded())
   t.equal(rpc.metrics().transport_unfinished_bytes, 0)
   healthy.end.send(put(2, 1))

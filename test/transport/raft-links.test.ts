@@ -7,7 +7,7 @@ import { createRaftLinks } from '../../src/transport/raft-links.js'
 import type { RaftLinksHandle } from '../../src/transport/raft-links.js'
 import { listenRpc } from '../../src/transport/rpc-server.js'
 import type { RpcServer } from '../../src/transport/rpc-server.js'
-import type { RaftEnvelope } from '../../src/wire/messages.js'
+import type { Hello, RaftEnvelope } from '../../src/wire/messages.js'
 import { envelope } from '../wire/samples.js'
 import { FakeWorld } from './fake.js'
 import type { FakeEnd } from './fake.js'
@@ -33,7 +33,7 @@ class Setup {
   rpc: RpcServer | undefined
   #isSending = false
 
-  constructor() {
+  constructor(readonly theirs: Partial<Hello> = {}) {
     const note = (what: string) => (to: StoreId) => {
       this.events.push(`${what} ${to} at ${this.world.nowMs}${this.#isSending ? ' IN SEND' : ''}`)
     }
@@ -45,7 +45,7 @@ class Setup {
 
   async serve(address = home, nodeId = 2): Promise<this> {
     this.rpc = await listenRpc({
-      env: this.world.env('store-2'), address, secret, hello: () => hello('store', nodeId), handlers: {},
+      env: this.world.env('store-2'), address, secret, hello: () => ({ ...hello('store', nodeId), ...this.theirs }), handlers: {},
       onRaft: one => { this.got.push(one.epoch.confVer) },
     })
     return this
@@ -90,8 +90,8 @@ t.test('nothing goes before flush; a flush is one frame; both directions say Hel
   t.match(s.links.metrics(), { transport_raft_links: 1, transport_raft_links_connected: 1, transport_raft_queued_bytes: 0 })
 })
 
-t.test('a flush of many bytes is cut into messages, each within the frame limit', async t => {
-  const s = await new Setup().up()
+t.test('a flush of many bytes is cut into messages, each within the frame limit, also for a node without segments', async t => {
+  const s = await new Setup({ framing: undefined }).up()
   s.send(...range(1, 11).map(number => numbered(number, 200_000)), numbered(11, 15 << 20), numbered(12))
   s.world.run(10)
   t.same(s.got, range(1, 13))

@@ -5,6 +5,7 @@ import type { PdClient } from '../../pd/api.js'
 import { priorityMax, priorityMin } from '../../pd/core/records.js'
 import type { Connection } from '../../server/connection.js'
 import { tlsCause } from '../../transport/tls-errors.js'
+import { attemptOf } from '../../transport/api.js'
 import type { Member } from '../../wire/messages.js'
 import { onCluster } from './ctl-cluster.js'
 import { CommandError, printJson, printLine, printTable } from '../output.js'
@@ -93,7 +94,7 @@ async function look(connection: Connection, addresses: readonly string[]): Promi
   const failures: string[] = []
   for (let left = addresses.map(addressOf); left.length > 0;) {
     const answers = await Promise.all(left.map(async address => {
-      const answer = await connection.channel(address).call('GetMembers', {}, { timeoutMs: askMsMax })
+      const answer = await connection.channel(address).call('GetMembers', {}, attemptOf(askMsMax))
       if (!answer.answered) failures.push(answer.failure.reason)
       return answer.answered && answer.result.ok ? answer.result.value.members : undefined
     }))

@@ -6,6 +6,7 @@ import { decodeBytes } from '../../common/memcomparable.js'
 import { peerOnStore } from '../../common/region.js'
 import type { PeerRef, Region } from '../../common/region.js'
 import type { Connection } from '../../server/connection.js'
+import { attemptOf } from '../../transport/api.js'
 import type { PeerInfo, RegionRoute } from '../../wire/messages.js'
 import { integerOption } from '../arguments.js'
 import { keyArgument } from '../bytes-text.js'
@@ -79,7 +80,7 @@ interface Replica { readonly store: number; readonly peer: number; readonly role
 async function replicaOf(connection: Connection, { region }: RegionRoute, peer: PeerRef): Promise<Replica> {
   const address = (await connection.pd.getStores()).find(store => store.storeId === peer.storeId)?.address
   const answer = address === undefined ? undefined
-    : await connection.channel(address).call('ListPeers', { regionId: region.regionId }, { timeoutMs: 1_000 })
+    : await connection.channel(address).call('ListPeers', { regionId: region.regionId }, attemptOf(1_000))
   const raft = answer?.answered === true && answer.result.ok ? answer.result.value.peers[0] ?? null : null
   return { store: peer.storeId, peer: peer.peerId, role: peer.role, raft }
 }

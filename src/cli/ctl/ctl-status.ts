@@ -2,6 +2,7 @@ import type { Command } from 'commander'
 import { addressOf } from '../../client/pd-leader.js'
 import { PdRefusedError, PdUnavailableError } from '../../pd/api.js'
 import type { Connection } from '../../server/connection.js'
+import { attemptOf } from '../../transport/api.js'
 import type { ClusterHealth, GcStatus, Member, StoreMeta } from '../../wire/messages.js'
 import type { SchedulingStatus } from '../../wire/schedule-messages.js'
 import { onCluster } from './ctl-cluster.js'
@@ -61,7 +62,7 @@ async function askMembers(connection: Connection, addresses: readonly string[]):
   const asked = new Map<string, Promise<readonly Member[] | undefined>>()
   const failures: string[] = []
   const ask = (address: string): Promise<readonly Member[] | undefined> => {
-    const known = asked.get(address) ?? connection.channel(address).call('GetMembers', {}, { timeoutMs: askMsMax })
+    const known = asked.get(address) ?? connection.channel(address).call('GetMembers', {}, attemptOf(askMsMax))
       .then(answer => {
         if (!answer.answered) failures.push(answer.failure.reason)
         return answer.answered && answer.result.ok ? answer.result.value.members : undefined
@@ -116,7 +117,7 @@ export async function silentStores(
 ): Promise<readonly StoreMeta[]> {
   const asked = stores.filter(store => store.state !== 'tombstone')
   const answers = await Promise.all(asked.map(store =>
-    connection.channel(store.address).call('Ping', { sentAtMs: 0 }, { timeoutMs: askMsMax })))
+    connection.channel(store.address).call('Ping', { sentAtMs: 0 }, attemptOf(askMsMax))))
   for (const [at, answer] of answers.entries()) if (!answer.answered) failures?.set(asked[at]!.storeId, answer.failure.reason)
   return asked.filter((_store, at) => answers[at]?.answered !== true)
 }

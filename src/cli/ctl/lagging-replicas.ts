@@ -6,6 +6,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { listText } from '../../common/error-text.js'
 import type { RegionId } from '../../common/ids.js'
 import type { Connection } from '../../server/connection.js'
+import { attemptOf } from '../../transport/api.js'
 import type { PeerInfo, StoreMeta } from '../../wire/messages.js'
 import { timeLeftMs } from '../time-limit.js'
 
@@ -38,7 +39,7 @@ export function stuck(before: readonly Lag[], sample: Sample): Lag[] {
 
 async function sampleOf(connection: Connection, stores: readonly StoreMeta[]): Promise<Sample> {
   const answers = await Promise.all(stores.map(async ({ storeId, address }) => {
-    const answer = await connection.channel(address).call('ListPeers', { regionId: 0 as RegionId }, { timeoutMs: askMsMax })
+    const answer = await connection.channel(address).call('ListPeers', { regionId: 0 as RegionId }, attemptOf(askMsMax))
     if (!answer.answered || !answer.result.ok) return []
     return [[storeId, new Map(answer.result.value.peers.map(peer => [peer.region.regionId, peer]))] as const]
   }))

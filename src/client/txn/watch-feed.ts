@@ -1,6 +1,8 @@
 import { compareBytes, emptyBytes } from '../../common/bytes.js'
 import type { Timer } from '../../common/env.js'
 import type { RegionId, Ts } from '../../common/ids.js'
+import { limits } from '../../common/limits.js'
+import { msAtMinimumRate } from '../../common/minimum-rate.js'
 import type { LockInfo } from '../../common/key-error.js'
 import { readU64, tsPrevious, tsZero } from '../../common/ts-codec.js'
 import { engineKeyOf, wirePrefixBytes } from '../../rawkv/codec.js'
@@ -57,6 +59,8 @@ interface Stretch {
 /** How long a store may hold a poll that has nothing to return. */
 const waitMs = 1_000
 const answerMs = 5_000
+/** A poll that makes progress has the time for the largest response. */
+const pollMsMax = Math.ceil(waitMs + msAtMinimumRate(limits.responseBytesMax))
 /** A stretch is not polled while it buffers this many bytes ahead of the others. */
 const aheadBytesMax = 4 << 20
 const changeHeaderBytes = 9
@@ -157,7 +161,7 @@ export class WatchFeed {
     const { start, end, cursor, bounds } = stretch
     stretch.bounds = undefined
     const isOurs = (): boolean => stretch.asking === asking && !this.#isClosed
-    const settings = { kind: 'read', timeoutMs: waitMs + answerMs, attemptMs: waitMs + answerMs / 2, signal: asking.abort.signal } as const
+    const settings = { kind: 'read', timeoutMs: pollMsMax, attemptMs: waitMs + answerMs / 2, signal: asking.abort.signal } as const
     this.#calls.router.request('KvWatch', { key: start, isBefore: false }, (context, { region: { endKey } }) => {
       if (endKey.length > 0 && compareBytes(endKey, end) < 0) return undefined
       return { context, start, end, after: cursor.ts, afterKey: cursor.key, wanted, waitMs, bounds }

@@ -101,7 +101,7 @@ export class GrpcServer {
     if (this.#isClosed || socket.destroyed) return void socket.destroy()
     const remote = `${socket.remoteAddress ?? 'unknown'}:${socket.remotePort ?? 0}`
     const [identity, disconnect] = [identityOf(socket), (): void => { http2.close() }]
-    const responses = this.responses.open({ remote, identity }, disconnect)
+    const responses = this.responses.open({ remote, identity }, disconnect, () => http2.bytesWritten)
     const connection = { env: this.#env, remote, identity, requests: this.requests, responses }
     const http2: Http2Connection = new Http2Connection(socket, {
       onRequest: (stream, headers) => { this.#serve(connection, stream, headers, disconnect) },

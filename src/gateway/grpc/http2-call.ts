@@ -1,5 +1,6 @@
 import { setMaxListeners } from 'node:events'
 import type { Env, Timer } from '../../common/env.js'
+import { keptRateUntil, msAtMinimumRate } from '../../common/minimum-rate.js'
 import type { Identity } from '../../common/roles.js'
 import { CallError, Status, statusOf } from './call.js'
 import type { MessageReceiver, MessageStream } from './call.js'
@@ -61,6 +62,8 @@ export class Http2Call implements MessageStream, StreamListener {
   #isHalfClosed = false
   /** When the client last read a queued message, or had none to read. */
   #readAtMs = 0
+  /** The time up to which the client has sent its incomplete message at the minimum rate. */
+  #sentAtMs = 0
   #isPaused = false
   #isInputHeld = false
 
@@ -101,13 +104,20 @@ export class Http2Call implements MessageStream, StreamListener {
   defer(run: () => void): void { if (!afterDelivery(run)) this.#connection.env.defer(run) }
 
   isStalledSince(sinceMs: number): boolean {
-    return this.#reader.isInsideMessage || (this.#receiver?.needsEnd === true && !this.#isHalfClosed)
-      || (this.#queued.length > 0 && this.#readAtMs <= sinceMs)
+    const isIncomplete = this.#reader.isInsideMessage ? this.#sentAtMs <= sinceMs : this.#receiver?.needsEnd === true && !this.#isHalfClosed
+    const [oldest] = this.#queued
+    if (isIncomplete || oldest === undefined) return isIncomplete
+    // Only the connection shows progress within a message.
+    return this.#readAtMs + (this.#connection.responses.movedAtMs > sinceMs ? msAtMinimumRate(oldest.bytes) : 0) <= sinceMs
   }
 
   onData(chunk: Buffer): void {
     try {
+      const wasInside = this.#reader.isInsideMessage
       this.#reader.push(chunk)
+      if (!this.#reader.isInsideMessage) return
+      const nowMs = this.#connection.env.clock.monotonicMs()
+      this.#sentAtMs = wasInside ? keptRateUntil(this.#sentAtMs, chunk.length, nowMs) : nowMs
     } catch (error) {
       this.finish(error)
     }

@@ -83,6 +83,7 @@ export class Http2Connection {
   }
 
   get bytesRead(): number { return addon.http2BytesRead(this.#id) }
+  get bytesWritten(): number { return addon.http2BytesWritten(this.#id) }
   ping(): void { addon.http2Ping(this.#id) }
 
   onEvent(kind: number, streamId: number, start: number, end: number): void {

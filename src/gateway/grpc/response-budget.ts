@@ -1,4 +1,5 @@
-import type { Env } from '../../common/env.js'
+import type { Env, Timer } from '../../common/env.js'
+import { keptRateUntil } from '../../common/minimum-rate.js'
 import { shareOf } from '../../common/quota.js'
 import type { Client, Share } from '../../common/quota.js'
 import { ResponseMemory } from '../../transport/response-memory.js'
@@ -7,9 +8,11 @@ import { ResponseMemory } from '../../transport/response-memory.js'
 const bytesMaxDefault = 256 << 20
 /** The least that a response is counted as. */
 const smallResponseBytes = 1 << 10
-/** When memory runs out, a client that has read nothing for this long is disconnected. */
+/** When memory runs out, a client whose reading is this far behind the minimum rate is disconnected. */
 const stalledMsMax = 10_000
-/** Only whole messages count as read, so the oversized response gets more time: that of a link of this speed. */
+/** How often the bytes that a socket has taken are counted, while responses are unread. */
+const lookMs = 1_000
+/** A client may pause while it decodes, so the oversized response gets more time: that of a link of this speed. */
 const slowBytesPerMs = 8 << 10
 
 /**
@@ -35,8 +38,9 @@ export class ResponseBudget {
 
   get heldBytes(): number { return this.memory.heldBytes }
 
-  open(client: Client, disconnect: () => void): ResponseAccount {
-    const account = new ResponseAccount(this, client, disconnect)
+  /** @param bytesWritten  all that the socket has taken. Without it, only whole messages count as read. */
+  open(client: Client, disconnect: () => void, bytesWritten?: () => number): ResponseAccount {
+    const account = new ResponseAccount(this, client, disconnect, bytesWritten)
     this.accounts.add(account)
     return account
   }
@@ -76,8 +80,10 @@ export class ResponseAccount {
   /** Of its certificate, if that is below admin. */
   readonly share: Share | undefined
   unreadBytes = 0
-  /** When the client last read something, or had nothing to read. */
-  #movedAtMs = 0
+  /** When the client last finished a message, had nothing to read, or was reading at the minimum rate. */
+  movedAtMs = 0
+  readonly #bytesWritten: (() => number) | undefined
+  #look: Timer | undefined
   /** Of the unread bytes, those of the oversized response. */
   #oversizedBytes = 0
   readonly #budget: ResponseBudget
@@ -87,14 +93,15 @@ export class ResponseAccount {
   #heldBytes = 0
   #isClosed = false
 
-  constructor(budget: ResponseBudget, client: Client, disconnect: () => void) {
+  constructor(budget: ResponseBudget, client: Client, disconnect: () => void, bytesWritten?: () => number) {
+    this.#bytesWritten = bytesWritten
     this.share = budget.memory.open(client)
     this.#budget = budget
     this.#remote = client.remote
     this.#disconnect = disconnect
   }
 
-  get stallsAtMs(): number { return this.#movedAtMs + stalledMsMax + this.#oversizedBytes / slowBytesPerMs }
+  get stallsAtMs(): number { return this.movedAtMs + stalledMsMax + this.#oversizedBytes / slowBytesPerMs }
 
   /** End the claim when the response is encoded: from then on it counts as sent. */
   claim(): ResponseClaim { return new ResponseClaim(this.#budget, this) }
@@ -119,8 +126,9 @@ export class ResponseAccount {
 
   onSent(bytes: number): void {
     const budget = this.#budget
-    if (this.unreadBytes === 0) this.#movedAtMs = budget.env.clock.monotonicMs()
+    if (this.unreadBytes === 0) this.movedAtMs = budget.env.clock.monotonicMs()
     this.unreadBytes += bytes
+    if (this.#look === undefined) this.#lookLater()
     if (!this.#isClosed && budget.holdOversized(this, bytes)) this.#oversizedBytes = bytes
     else this.change(bytes)
     // Only responses without a claim can take a certificate that far.
@@ -129,9 +137,21 @@ export class ResponseAccount {
     if (budget.memory.isFull) budget.evictLargest()
   }
 
+  #lookLater(): void {
+    const [{ env }, bytesWritten] = [this.#budget, this.#bytesWritten]
+    if (bytesWritten === undefined || this.#isClosed) return
+    const before = bytesWritten()
+    this.#look = env.setTimer(lookMs, () => {
+      this.#look = undefined
+      if (this.unreadBytes === 0) return
+      this.movedAtMs = keptRateUntil(this.movedAtMs, bytesWritten() - before, env.clock.monotonicMs())
+      this.#lookLater()
+    })
+  }
+
   onRead(bytes: number): void {
     this.unreadBytes -= bytes
-    if (this.unreadBytes > 0) this.#movedAtMs = this.#budget.env.clock.monotonicMs()
+    if (this.unreadBytes > 0) this.movedAtMs = this.#budget.env.clock.monotonicMs()
     if (bytes === this.#oversizedBytes) this.#dropOversized()
     else this.change(-bytes)
   }
@@ -152,6 +172,7 @@ export class ResponseAccount {
     this.change(-this.#heldBytes)
     this.#dropOversized()
     this.#isClosed = true
+    this.#look?.cancel()
     this.#budget.accounts.delete(this)
   }
 }

@@ -20,6 +20,8 @@ export interface EtcdPorts {
   readonly group: () => Pick<RaftGroup, 'term' | 'leaderId' | 'applied' | 'appliedTerm' | 'isCurrent' | 'hasLease'>
   /** @returns the proposal's sequence number, or undefined if it was dropped */
   readonly append: (command: PdCommand | EtcdProposal) => number | undefined
+  /** As of RaftLinks. */
+  readonly isReplicating?: () => boolean
 }
 
 /** What the users of the store see of a replica. */
@@ -141,7 +143,7 @@ export class EtcdReplica {
 
   onTick(): void {
     const { appliedTerm, hasLease } = this.#ports.group()
-    this.#proposals.onTick(appliedTerm)
+    this.#proposals.onTick(appliedTerm, this.#ports.isReplicating?.())
     this.#notify()
     const nowMs = this.#ports.env.clock.monotonicMs()
     this.#recent.trim(nowMs)

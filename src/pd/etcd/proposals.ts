@@ -67,10 +67,13 @@ export class Proposals {
     if (proposal !== undefined) this.#finish(proposal, result)
   }
 
-  onTick(appliedTerm: number): void {
+  /** @param isMoving  a slow link is still delivering this member's entries, so those that were sent do not time out */
+  onTick(appliedTerm: number, isMoving = false): void {
     const lost = [...this.#sent].filter(([, { term }]) => term < appliedTerm).map(([sequence]) => this.#take(sequence)!)
     const nowMs = this.#clock.monotonicMs()
-    for (const [sequence, { proposal }] of this.#sent) if (proposal.deadlineMs <= nowMs) this.applied(sequence, err(etcdFailures.timeout))
+    for (const [sequence, { proposal }] of this.#sent) {
+      if (proposal.deadlineMs <= nowMs && !isMoving) this.applied(sequence, err(etcdFailures.timeout))
+    }
     const queued = [...lost, ...this.#queued]
     this.#queued = queued.filter(({ deadlineMs }) => deadlineMs > nowMs)
     for (const proposal of queued) if (proposal.deadlineMs <= nowMs) this.#finish(proposal, err(etcdFailures.timeout))

@@ -212,7 +212,7 @@ export class RaftGroup {
       this.#armTick()
       this.#guarded(() => {
         this.#retryCampaign(this.#driver.tick())
-        this.#outgoing.onTick(this.#node.term)
+        this.#outgoing.onTick(this.#node.term, this.#deps.links.isReplicating?.() === true)
         this.#deps.links.flush()
         this.#watchDisk()
         if (this.isLeader) this.#confirmLease()

@@ -73,11 +73,12 @@ export class SnapshotSender {
     this.#transfers.set(message.to, { term: message.term, pieces, ticksLeft })
   }
 
-  onTick(term: number): void {
+  /** @param isMoving  a slow link is still delivering what was queued, so nothing times out */
+  onTick(term: number, isMoving = false): void {
     for (const [to, transfer] of this.#transfers) {
       const [piece] = transfer.pieces
       if (piece !== undefined && transfer.term === term && this.#send(piece)) transfer.pieces.shift()
-      else if (--transfer.ticksLeft === 0 || transfer.term !== term) this.end(to)
+      else if (transfer.term !== term || (!isMoving && --transfer.ticksLeft === 0)) this.end(to)
     }
   }
 

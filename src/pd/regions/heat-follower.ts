@@ -1,5 +1,6 @@
 import type { Env } from '../../common/env.js'
 import { StorageError } from '../../common/errors.js'
+import { attemptOf } from '../../transport/api.js'
 import type { RpcChannel } from '../../transport/api.js'
 import { HeatColumn } from '../core/heat/heat-column.js'
 import { HeatHistory, stepMs } from '../core/heat/heat-history.js'
@@ -23,7 +24,7 @@ export class HeatFollower {
     const { clock } = this.#env
     if (leader === undefined || clock.monotonicMs() < this.#dueMs) return
     this.#dueMs = Infinity
-    leader.send('SyncHeat', { untilMs: this.history.untilMs }, { timeoutMs: answerMsMax }, answer => {
+    leader.send('SyncHeat', { untilMs: this.history.untilMs }, attemptOf(answerMsMax), answer => {
       const column = answer.answered && answer.result.ok ? answer.result.value.column : undefined
       this.#dueMs = clock.monotonicMs() + (column !== undefined && this.#take(column) ? 0 : pauseMs)
     })

@@ -1,5 +1,6 @@
 import { copyBytes } from '../../common/bytes.js'
 import type { Clock } from '../../common/env.js'
+import { attemptOf } from '../../transport/api.js'
 import type { RpcChannel } from '../../transport/api.js'
 import type { SyncPosition } from '../../wire/member-messages.js'
 import { RegionTree } from '../core/region-tree.js'
@@ -41,7 +42,7 @@ export class RegionFollower {
   onTick(leader: RpcChannel | undefined): void {
     if (leader === undefined || this.#clock.monotonicMs() < this.#dueMs) return
     this.#dueMs = Infinity
-    leader.send('SyncRegions', this.#position, { timeoutMs: answerMsMax }, answer => {
+    leader.send('SyncRegions', this.#position, attemptOf(answerMsMax), answer => {
       const nowMs = this.#clock.monotonicMs()
       this.#dueMs = nowMs + pauseMs
       if (!answer.answered || !answer.result.ok || this.#tree === undefined) return

@@ -45,7 +45,7 @@ export const connectionFields = (table: string): readonly Field[] => [
   },
   {
     key: `${table}unfinished-frame-timeout`, kind: 'duration', default: initial.unfinishedMsMax, min: 100, max: 3_600_000,
-    doc: 'Maximum time to receive one frame. It must be long enough for the largest request of the slowest client.',
+    doc: 'The server closes a connection whose incomplete frame falls this far behind the minimum rate of 64 kbit/s.',
   },
   {
     key: `${table}unfinished-frame-memory`, kind: 'size', default: initial.unfinishedBytesMax, min: 18 * mib, max: 64 * gib,

@@ -306,6 +306,10 @@ const beatFields: readonly Field[] = [
 
 const timingFields: readonly Field[] = [
   {
+    key: 'server.zone-compression', kind: 'boolean', default: true,
+    doc: 'Compress Raft messages and snapshots with zstd between stores whose `zone` labels differ. Both stores must have it on.',
+  },
+  {
     key: 'server.time-requests', kind: 'boolean', default: true,
     doc: 'Time requests and disk writes. Latency histograms, slow request reports and --explain depend on it.',
   },
@@ -385,6 +389,7 @@ export interface StoreSettings {
   /** The interval between rounds that advance the safe timestamps. */
   readonly advanceMs: number
   readonly isTimed: boolean
+  readonly compressesZones: boolean
   readonly slowLog: SlowLogSettings
 }
 
@@ -404,6 +409,7 @@ export function storeSettings(values: ConfigValues): StoreSettings {
     backgroundJobs: values.number('rocksdb.max-background-jobs'), logSegmentBytes: values.number('raft-engine.target-file-size'),
     logCacheBytes: values.number('raft-engine.cache-size'), raft: raftConfig(values), coprocessor: coprocessorSettings(values),
     advanceMs: values.number('resolved-ts.advance-ts-interval'), isTimed: values.boolean('server.time-requests'),
+    compressesZones: values.boolean('server.zone-compression'),
     slowLog: { thresholdMs: values.number('server.slow-log-threshold'), isRedacted: values.boolean('security.redact-info-log') },
     leaderLocks: values.boolean('pessimistic-txn.in-memory') ? { ...defaultLeaderLockLimits } : { regionBytesMax: 0, storeBytesMax: 0 },
   }

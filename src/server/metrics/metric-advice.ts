@@ -23,6 +23,7 @@ const advice: readonly (readonly [RegExp, string])[] = [
   [/^(event_loop|engine_loop|process_cpu)/, 'If latency grows with it, give the node a core of its own or add a store.'],
   [/^process_.*bytes/, 'If it nears the memory of the machine, lower storage.block-cache.capacity.'],
   [/^raft_elections|^transport_raft_(link|dropped|queued)/, 'If it keeps changing, check the network between the nodes.'],
+  [/^transport_(zone|peer_|segments|receipts|compression|extended)/, 'If it changes unexpectedly, check the links between zones.'],
   [/^transport_(damaged|hello|forged|overrun|slow|unfinished_conn)|messages_refused/, 'If it grows, the log identifies the sender.'],
   [/^transport_(busy|waiting|refused|.*_bytes$)/, 'If it keeps growing, lower the concurrency of clients or add a store.'],
   [/^store_(writes|written|read_bytes|.*_reads|leaders)/, 'If one store stands out, karst ctl hot lists its hot regions.'],

@@ -2,6 +2,7 @@ import type { Env } from '../../common/env.js'
 import { ok } from '../../common/result.js'
 import { memberIdOf } from '../../pd/config.js'
 import type { JoinAnswer } from '../../pd/group/membership.js'
+import { attemptOf } from '../../transport/api.js'
 import type { RpcChannel, RpcHandler } from '../../transport/api.js'
 import { isSecretMismatch, wrongSecretHint } from '../../transport/handshake.js'
 import { withoutScheme } from '../config/fields.js'
@@ -100,7 +101,7 @@ export class MemberBootstrap {
     const { name, peerUrls, clientUrls, isJoining } = this.#options
     const question = { name, token: this.#token, peerUrls, clientUrls: clientUrls(), isJoining }
     return await Promise.all(channels.map(async channel => {
-      const answer = await channel.call('JoinMember', question, { timeoutMs: answerMsMax })
+      const answer = await channel.call('JoinMember', question, attemptOf(answerMsMax))
       if (!answer.answered && isSecretMismatch(answer.failure.reason)) this.#isSecretWrong = true
       return answer.answered && answer.result.ok ? answer.result.value : undefined
     }))

@@ -8,6 +8,7 @@ import { rebuildPd } from '../../pd/core/rebuild.js'
 import type { Rebuild } from '../../pd/core/rebuild.js'
 import { drawMemberId } from '../../pd/group/member-changes.js'
 import { encodeStateRecord, pdRegionId } from '../../pd/group/raft-storage.js'
+import { attemptOf } from '../../transport/api.js'
 import type { RpcChannel } from '../../transport/api.js'
 import type { StoreSurvey } from '../../wire/messages.js'
 import { nextIncarnation } from '../store/identity.js'
@@ -50,7 +51,7 @@ async function surveyOne(channel: RpcChannel, generation: number): Promise<Store
   let whole: StoreSurvey | undefined
   for (;;) {
     const afterRegionId = whole?.regions.at(-1)?.regionId ?? 0
-    const answer = await channel.call('SurveyStore', { generation, afterRegionId }, { timeoutMs: surveyMsMax })
+    const answer = await channel.call('SurveyStore', { generation, afterRegionId }, attemptOf(surveyMsMax))
     if (!answer.answered) return answer.failure.reason
     if (!answer.result.ok) return 'reason' in answer.result.error ? answer.result.error.reason : answer.result.error.kind
     const page: StoreSurvey = answer.result.value

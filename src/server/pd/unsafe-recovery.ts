@@ -7,6 +7,7 @@ import { PdUnavailableError } from '../../pd/api.js'
 import type { PdClient } from '../../pd/api.js'
 import { planSalvage } from '../../pd/core/salvage-plan.js'
 import type { Loss, SalvagePlan, SalvageStep, Survivor } from '../../pd/core/salvage-plan.js'
+import { attemptOf } from '../../transport/api.js'
 import type { RpcChannel } from '../../transport/api.js'
 import type { RegionRoute, Requests, Responses, StoreMeta } from '../../wire/messages.js'
 
@@ -103,7 +104,7 @@ export class UnsafeRecovery {
       const store = stores.find(one => one.storeId === id)
       if (store === undefined) throw new RecoveryRefusedError(`there is no store ${id}; there are ${stores.map(one => one.storeId).join()}`)
       const answer = store.address === '' ? undefined
-        : await channel(store.address).call('SurveyReplicas', { afterRegionId: 0 }, { timeoutMs: knockMsMax })
+        : await channel(store.address).call('SurveyReplicas', { afterRegionId: 0 }, attemptOf(knockMsMax))
       // A new store may have been given its address.
       if (answer?.answered === true && (!answer.result.ok || answer.result.value.storeId === id)) {
         throw new RecoveryRefusedError(`store ${id} responds at ${store.address}: it is not lost`)
@@ -168,7 +169,7 @@ export class UnsafeRecovery {
   }
 
   async #call<N extends 'SurveyReplicas' | 'Salvage'>(store: StoreMeta, name: N, request: Requests[N]): Promise<Responses[N]> {
-    const answer = await this.#options.channel(store.address).call(name, request, { timeoutMs: callMsMax })
+    const answer = await this.#options.channel(store.address).call(name, request, attemptOf(callMsMax))
     const who = `store ${store.storeId} at ${store.address}`
     if (!answer.answered) throw new RecoveryRefusedError(`${who} does not respond (${answer.failure.reason}): start it, or name it as lost`)
     if (answer.result.ok) return answer.result.value as Responses[N]

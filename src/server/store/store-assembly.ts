@@ -19,6 +19,7 @@ import type { ClusterSecret } from '../../transport/handshake.js'
 import { PeerPaths } from '../../transport/peers/peer-paths.js'
 import { createRaftLinks } from '../../transport/raft-links.js'
 import { openChannel } from '../../transport/rpc-channel.js'
+import type { Compression } from '../../transport/segments/compression.js'
 import { listenRpc } from '../../transport/rpc-server.js'
 import type { RpcServer } from '../../transport/rpc-server.js'
 import type { LeaderLockLimits } from '../../txn/leader-locks.js'
@@ -63,6 +64,8 @@ export interface StorePlace extends Pick<JoinOptions, 'metaOf' | 'prepare' | 'si
   readonly engine: Engine
   readonly raftLog: RaftLog
   readonly checksum?: StoreDependencies['checksum']
+  /** For connections between zones. Absent: nothing is compressed. */
+  readonly compression?: Compression | undefined
   readonly diskSpace?: StoreDependencies['diskSpace']
   readonly onFatal: (error: Error) => void
   /** Called when PD rejects this store. */
@@ -122,8 +125,9 @@ export class StoreAssembly {
   })
 
   listen(address: string, more: Partial<Pick<Parameters<typeof listenRpc>[0], 'handlers' | 'budgets'>> = {}): Promise<RpcServer> {
-    const { env, secret } = this.#place
+    const { env, secret, compression } = this.#place
     return listenRpc({
+      compression, isReplicating: () => this.#links?.isReplicating() === true,
       env, address, hello: this.hello, secret, bearers: this.#bearers, onRaft: envelope => { this.store?.onRaft(envelope) },
       forwardsTo: to => this.knownStores.some(one => one.address === to && one.storeId !== this.identity?.storeId),
       ...more, handlers: { ...this.#door.handlers, ...more.handlers },
@@ -146,7 +150,9 @@ export class StoreAssembly {
     joining.close()
     const pd = this.#openPd(this.hello)
     const directory = new StoreDirectory({
-      env, pd, openChannel: (address, to) => openChannel({ env, address, hello: this.hello, secret, path: this.#paths.to(to) }),
+      env, pd,
+      openChannel: (address, to) =>
+        openChannel({ env, address, hello: this.hello, secret, path: this.#paths.to(to), compression: this.#place.compression }),
     })
     this.#closers.add(() => { directory.close() })
     const clock = this.#openClock(identity.storeId, directory)
@@ -233,6 +239,7 @@ export class StoreAssembly {
       onStores: stores => {
         this.pdHeardAtMs = env.clock.monotonicMs()
         directory.learn(stores)
+        this.#paths.learn(storeId, stores)
         if (stores.length !== this.knownStores.length) clock.refresh()
         this.knownStores = stores
       },
@@ -250,7 +257,7 @@ export class StoreAssembly {
     })
     const links = this.#links = createRaftLinks({
       env, hello: this.hello, secret, bearers: this.#bearers, paths: this.#paths, addressOf: to => directory.addressOf(to),
-      onSuperseded: () => { onSuperseded(storeId) },
+      compression: this.#place.compression, onSuperseded: () => { onSuperseded(storeId) },
       onUp: to => { this.store?.onLinkUp(to) },
       onDown: to => { this.store?.onLinkDown(to) },
     })

@@ -19,6 +19,7 @@ import { RecentLog } from '../diagnostics/recent-log.js'
 import { warnIfExposed } from '../network/node-tls.js'
 import type { NodeTls } from '../network/node-tls.js'
 import { StoreGrpc } from '../network/store-grpc.js'
+import { zstd } from '../network/zstd.js'
 import { IdentityKeeper } from './identity.js'
 import type { LogSink } from '../process/logging.js'
 import { NodeMetrics } from '../metrics/metrics.js'
@@ -196,6 +197,7 @@ export class StoreNode implements StoreFace {
       env, secret, pdAddresses: settings.pdAddresses, config: settings.raft, leaderLocks: settings.leaderLocks,
       advanceMs: () => settings.advanceMs, features: features ?? ownFeatures, keeper, engine, raftLog, checksum, signal: this.#wait.signal,
       registerAfter: settings.registerAfter, serveAfter: settings.serveAfter, slowLog: settings.slowLog,
+      compression: settings.compressesZones ? zstd : undefined,
       metaOf: storeId => this.#meta(storeId), onJoined: () => { this.#goOn() }, onServing: () => { this.#state = 'serving' },
       prepare: async stores => {
         await this.#grpc!.prepare(stores)

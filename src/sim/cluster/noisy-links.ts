@@ -26,6 +26,8 @@ export class NoisyLinks implements RaftLinks {
     return this.inner.send(to, envelope)
   }
 
+  isReplicating(): boolean { return this.inner.isReplicating?.() === true }
+
   #again(to: StoreId, envelope: RaftEnvelope): void {
     const { random } = this.#env
     const late = -Math.log(1 - random.float()) * this.#noise.lateMs * (random.float() < 0.1 ? 10 : 1)

@@ -48,7 +48,8 @@ export class PeerTicks {
     const { shared, turn, lifecycle } = this.#ports
     const { deps, timetable } = shared
     peer.lastPatrolMs = now
-    peer.pending.timeOut('not applied in time', turn.answers, now - storeLimits.requestTimeoutMs)
+    const isUnderWay = peer.isLeader && !peer.pending.isEmpty && deps.links.isReplicating?.() === true
+    if (!isUnderWay) peer.pending.timeOut('not applied in time', turn.answers, now - storeLimits.requestTimeoutMs)
     peer.pending.forget(peer.isLeader ? peer.node.term : undefined)
     if (!peer.driver.rounds.isEmpty) turn.refuseReads(peer, now - storeLimits.requestTimeoutMs)
     else if (!peer.awaiting.isEmpty) turn.refuseReads(peer, now - storeLimits.replicaWaitMsMax)

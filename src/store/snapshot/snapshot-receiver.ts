@@ -98,8 +98,9 @@ export class SnapshotReceiver implements Pick<StoreApi['snapshots'], 'begin' | '
   chunk(snapshotId: string, sequence: number, rows: Uint8Array, crc: number, done: Done): void {
     const incoming = this.#incoming.get(snapshotId)
     if (incoming?.phase !== 'arriving') return done(unknown)
-    // A duplicate, whose response was lost with a connection. The final checksum verifies that it had the same contents.
-    if (sequence < incoming.chunks) return done(undefined)
+    incoming.touchedAtMs = this.#shared.env.clock.monotonicMs()
+    // A keep-alive, or a duplicate whose response was lost with a connection. The final checksum verifies a duplicate's contents.
+    if (rows.length === 0 || sequence < incoming.chunks) return done(undefined)
     const { checksum } = this.#shared
     const refusal = sequence !== incoming.chunks ? invalid(`received chunk ${sequence} instead of ${incoming.chunks}`)
       : checksum(rows, 0) !== crc ? invalid(`chunk ${sequence} is damaged`) : this.#noRoomFor(incoming, rows.length)

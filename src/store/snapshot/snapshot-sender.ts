@@ -1,5 +1,5 @@
 import { Backoffs } from '../../common/backoffs.js'
-import { concatBytes } from '../../common/bytes.js'
+import { concatBytes, emptyBytes } from '../../common/bytes.js'
 import { isUnreadable, StorageError } from '../../common/errors.js'
 import type { ServerError } from '../../common/errors.js'
 import type { LogIndex, PeerId, StoreId } from '../../common/ids.js'
@@ -9,6 +9,7 @@ import { Cf } from '../../engine/api.js'
 import type { ScanPage } from '../../engine/api.js'
 import { putsOf } from '../../engine/batch-writer.js'
 import type { Message, NodeId, RaftSnapshot } from '../../raft/types.js'
+import { attemptOf } from '../../transport/api.js'
 import type { CallResult, RpcChannel } from '../../transport/api.js'
 import type { RaftEnvelope, Requests } from '../../wire/messages.js'
 import type { Pin } from '../api.js'
@@ -26,6 +27,8 @@ import {
   applyKey, decodeApplyState, decodeRegion, decodeSnapshotData, encodeSnapshotData, mergeKey, regionKey,
 } from '../apply/state-records.js'
 import type { ApplyState } from '../apply/state-records.js'
+
+const chunkOptions = { timeoutMs: storeLimits.snapshotStallMs, limitMs: Infinity, isBulk: true }
 
 interface Prepared {
   readonly view: Pin
@@ -167,6 +170,7 @@ export class SnapshotSender {
       this.#prepared.delete(id)
     }
     for (const job of this.#jobs) if (job.peer.isRemoved || !job.peer.isLeader) job.abort('leadership was lost')
+    for (const job of this.#jobs) job.keepAlive()
   }
 
   stop(): void {
@@ -203,6 +207,8 @@ class SendJob {
   #resumes = 0
   #isBroken = false
   #crc = 0
+  /** The oldest unacknowledged chunk at the last `keepAlive`. */
+  #oldest: number | undefined
   #isWaiting = false
   #isOver = false
   bytesSent = 0
@@ -225,7 +231,7 @@ class SendJob {
   start(): void {
     const { envelope, snapshotId, region, channel } = this.#parts
     const request = { regionId: region.regionId, envelope, snapshotId, totalBytes: sizeOf(this.#shared.engine, region).bytes }
-    channel.send('SnapshotBegin', request, { timeoutMs: storeLimits.snapshotStallMs }, result => {
+    channel.send('SnapshotBegin', request, attemptOf(storeLimits.snapshotStallMs), result => {
       this.#guarded(() => {
         this.isAccepted = this.#isGood(result)
         this.#pump()
@@ -283,7 +289,7 @@ class SendJob {
 
   #transmit(request: Requests['SnapshotChunk']): void {
     const breaks = this.#breaks
-    this.#parts.channel.send('SnapshotChunk', request, { timeoutMs: storeLimits.snapshotStallMs }, result => {
+    this.#parts.channel.send('SnapshotChunk', request, chunkOptions, result => {
       this.#guarded(() => {
         if (breaks !== this.#breaks) return
         const pauseMs = result.answered || result.failure.kind === 'Timeout' ? undefined : storeLimits.snapshotResumeMs[this.#resumes++]
@@ -294,6 +300,18 @@ class SendJob {
         this.#pump()
       })
     })
+  }
+
+  /**
+   * Call it once a second. If a chunk takes longer than that, an empty one overtakes it, so that the receiver keeps the snapshot.
+   * An older receiver gets it after chunk 0, and ignores it as a duplicate.
+   */
+  keepAlive(): void {
+    const [before, { channel, snapshotId }] = [this.#oldest, this.#parts]
+    this.#oldest = this.#underWay[0]?.sequence
+    if (before === undefined || before !== this.#oldest || this.#isBroken || !channel.isConnected) return
+    const request = { snapshotId, sequence: 0, rows: emptyBytes, crc32c: 0 }
+    channel.send('SnapshotChunk', request, { timeoutMs: storeLimits.snapshotStallMs }, () => {})
   }
 
   #resumeAfter(pauseMs: number): void {
@@ -342,7 +360,7 @@ class SendJob {
     const { snapshotId, channel } = this.#parts
     this.#isWaiting = true
     const request = { snapshotId, chunks: this.#sequence, crc32c: this.#crc }
-    channel.send('SnapshotEnd', request, { timeoutMs: storeLimits.snapshotStallMs }, result => {
+    channel.send('SnapshotEnd', request, attemptOf(storeLimits.snapshotStallMs), result => {
       this.#guarded(() => { if (this.#isGood(result)) this.#end(undefined) })
     })
   }

@@ -1,5 +1,12 @@
+import type { Env } from '../../common/env.js'
+import { Pacer } from '../pacing/pacer.js'
+
 /** The round-trip time is the lowest of this many samples, so that a queue or a busy event loop does not count as distance. */
 const rttSamples = 8
+/** A path is local if it has ever been faster than the first, and is now faster than the second, which allows for load. */
+const localRttMs = { lowestMax: 3, recentMax: 20 } as const
+/** How long a local path counts as slow after its pings were held up behind data. */
+const slowMs = 60_000
 
 /** What this node has measured about the network path to one other node. All of its connections to that node share it. */
 export class PeerPath {
@@ -8,14 +15,45 @@ export class PeerPath {
   receivedBytes = 0
   /** How many more bytes would have been sent without compression. */
   savedBytes = 0
+  /** Bytes that were not compressed, because the ones before them did not shrink. */
+  incompressibleBytes = 0
+  segments = 0
+  /** Attempts whose deadline was extended. */
+  extensions = 0
   /** The number of connections that have completed their handshake. */
   connections = 0
+  isInOtherZone = false
   readonly #rtts: number[] = []
+  #rttMs = 0
+  #lowestRttMs = Infinity
+  #slowUntilMs = -Infinity
+  #pacer: Pacer | undefined
 
   /** 0 until it has been measured. */
-  get rttMs(): number { return this.#rtts.length === 0 ? 0 : Math.min(...this.#rtts) }
+  get rttMs(): number { return this.#rttMs }
+  /** 0 until something has been paced. */
+  get windowBytes(): number { return this.#pacer?.window.bytes ?? 0 }
 
   addRtt(ms: number): void {
     if (this.#rtts.push(ms) > rttSamples) this.#rtts.shift()
+    this.#rttMs = Math.min(...this.#rtts)
+    this.#lowestRttMs = Math.min(this.#lowestRttMs, ms)
+    this.#pacer?.window.observeRtt(ms)
+  }
+
+  markSlow(nowMs: number): void { this.#slowUntilMs = nowMs + slowMs }
+
+  /** Whether bulk data must be paced. On a fast local path that would only cost time. */
+  needsPacing(nowMs: number): boolean {
+    const isDistant = this.#lowestRttMs >= localRttMs.lowestMax || this.#rttMs >= localRttMs.recentMax
+    return isDistant || this.isInOtherZone || nowMs < this.#slowUntilMs
+  }
+
+  /** Call it after a round trip has been measured. */
+  pacer(env: Env): Pacer {
+    if (this.#pacer !== undefined) return this.#pacer
+    this.#pacer = new Pacer(env)
+    this.#pacer.window.observeRtt(this.rttMs)
+    return this.#pacer
   }
 }

@@ -1,24 +1,84 @@
 import type { StoreId } from '../../common/ids.js'
-import type { PeerLink } from '../../wire/messages.js'
+import { labelOf } from '../../common/labels.js'
+import type { PeerLink, StoreMeta } from '../../wire/messages.js'
+import { Counters } from '../counters.js'
 import { PeerPath } from './peer-path.js'
 
 /** A store heartbeat describes the paths to at most this many stores. */
 const reportedMax = 256
 
-/** The paths from this node to the other nodes of its role. */
+interface Known {
+  readonly path: PeerPath
+  /** '' if the node has no zone. */
+  zone: string
+  /** The path's bytes that are already counted by zone. */
+  sentBytes: number
+  receivedBytes: number
+}
+
+const quoted = (zone: string): string => `"${zone.replace(/["\\\n]/g, '_')}"`
+const zoneBytes = (from: string, to: string): string => `transport_zone_bytes_total{from=${quoted(from)},to=${quoted(to)}}`
+
+/** The paths from this node to the other nodes of its role, and the zones that they lead to. */
 export class PeerPaths {
-  readonly #paths = new Map<StoreId, PeerPath>()
+  readonly #known = new Map<StoreId, Known>()
+  readonly #zoneBytes = new Counters()
+  #zones = new Map<StoreId, string>()
+  #ownZone = ''
 
   to(id: StoreId): PeerPath {
-    let path = this.#paths.get(id)
-    if (path === undefined) this.#paths.set(id, path = new PeerPath())
-    return path
+    let known = this.#known.get(id)
+    if (known !== undefined) return known.path
+    this.#known.set(id, known = { path: new PeerPath(), zone: '', sentBytes: 0, receivedBytes: 0 })
+    this.#place(id, known)
+    return known.path
+  }
+
+  /** Takes the zones from PD's list of all stores. Labels may change while a connection is open. */
+  learn(ownId: StoreId, stores: readonly StoreMeta[]): void {
+    this.#countByZone()
+    this.#zones = new Map(stores.map(({ storeId, labels }) => [storeId, labelOf(labels, 'zone')]))
+    this.#ownZone = this.#zones.get(ownId) ?? ''
+    for (const [id, known] of this.#known) this.#place(id, known)
   }
 
   /** For a store heartbeat: the paths that carried the most bytes. */
   report(): PeerLink[] {
-    return Array.from(this.#paths, ([storeId, { rttMs, sentBytes, receivedBytes, savedBytes, connections }]) =>
+    return Array.from(this.#known, ([storeId, { path: { rttMs, sentBytes, receivedBytes, savedBytes, connections } }]) =>
       ({ storeId, rttMs, sentBytes, receivedBytes, savedBytes, isConnected: connections > 0 }))
       .sort((left, right) => right.sentBytes - left.sentBytes).slice(0, reportedMax)
+  }
+
+  metrics(): Record<string, number> {
+    this.#countByZone()
+    const paths = Array.from(this.#known.values(), ({ path }) => path)
+    const sum = (of: (path: PeerPath) => number): number => paths.reduce((total, path) => total + of(path), 0)
+    const figures: Record<string, number> = {
+      ...this.#zoneBytes.read(), transport_segments_sent_total: sum(path => path.segments),
+      transport_compression_saved_bytes_total: sum(path => path.savedBytes),
+      transport_compression_skipped_bytes_total: sum(path => path.incompressibleBytes),
+      transport_extended_attempts_total: sum(path => path.extensions),
+    }
+    for (const [id, { path }] of this.#known) {
+      if (path.connections === 0) continue
+      figures[`transport_peer_rtt_seconds{peer="${id}"}`] = path.rttMs / 1_000
+      figures[`transport_peer_window_bytes{peer="${id}"}`] = path.windowBytes
+    }
+    return figures
+  }
+
+  #place(id: StoreId, known: Known): void {
+    known.zone = this.#zones.get(id) ?? ''
+    known.path.isInOtherZone = known.zone !== '' && this.#ownZone !== '' && known.zone !== this.#ownZone
+  }
+
+  #countByZone(): void {
+    for (const known of this.#known.values()) {
+      const { zone, path: { sentBytes, receivedBytes } } = known
+      if (zone === '' || this.#ownZone === '') continue
+      this.#zoneBytes.add(zoneBytes(this.#ownZone, zone), sentBytes - known.sentBytes)
+      this.#zoneBytes.add(zoneBytes(zone, this.#ownZone), receivedBytes - known.receivedBytes)
+      Object.assign(known, { sentBytes, receivedBytes })
+    }
   }
 }

@@ -4,6 +4,7 @@ import { storeId } from '../../common/ids.js'
 import type { RegionId, StoreId } from '../../common/ids.js'
 import type { WaitForEntry } from '../../common/key-error.js'
 import type { Result } from '../../common/result.js'
+import { attemptOf } from '../../transport/api.js'
 import type { RpcChannel } from '../../transport/api.js'
 import type { Requests, Responses } from '../../wire/messages.js'
 
@@ -141,7 +142,7 @@ export class WaitReports {
 }
 
 const sayTo = ({ regionId, channel }: { readonly regionId: RegionId; readonly channel: RpcChannel }): Say => (request, done) => {
-  channel.send('ReportWaits', { ...request, regionId }, { timeoutMs: answerMsMax }, result => {
+  channel.send('ReportWaits', { ...request, regionId }, attemptOf(answerMsMax), result => {
     done(result.answered && result.result.ok ? result.result.value : undefined)
   })
 }

@@ -5,6 +5,7 @@ import type { PeerRef, Region } from '../../common/region.js'
 import { tsZero } from '../../common/ts-codec.js'
 import { sampleOf } from '../../mvcc/lock-index.js'
 import type { RegionObserver } from '../../store/api.js'
+import { attemptOf } from '../../transport/api.js'
 import type { HoldingLock, Requests } from '../../wire/messages.js'
 import type { ChannelTo } from '../read/leader-queries.js'
 import type { LedRegion, ResolvedTs } from './resolved-ts.js'
@@ -179,7 +180,7 @@ export class SafeTsRounds implements RegionObserver {
       // Do not wait for a store that did not respond last time.
       if (stream.isHeard) waiting.add(storeId)
       stream.isHeard = false
-      channel.send('TellSafeTs', this.#next(storeId, stream), { timeoutMs: answerMsMax }, result => {
+      channel.send('TellSafeTs', this.#next(storeId, stream), attemptOf(answerMsMax), result => {
         if (!result.answered || !result.result.ok) stream.isNew = true
         else {
           stream.isHeard = true

@@ -383,7 +383,7 @@ export function writeHello(w: FrameWriter, v: Hello): number {
   const t = w.table(layouts.helloLayout)
   w.setU32(t + 52, v.protocolVersion)
   w.setBig(t + 4, v.clusterId)
-  w.setU8(t + 76, layouts.nodeRoleNumbers[v.role])
+  w.setU8(t + 80, layouts.nodeRoleNumbers[v.role])
   w.setU64(t + 12, v.nodeId)
   if (v.protocolVersionMax === undefined) w.absent(t, 12)
   else w.setU32(t + 56, v.protocolVersionMax)
@@ -403,6 +403,8 @@ export function writeHello(w: FrameWriter, v: Hello): number {
   else w.string(t + 68, v.forwardTo)
   if (v.forwardedFor === undefined) w.absent(t, 28)
   else w.string(t + 72, v.forwardedFor)
+  if (v.framing === undefined) w.absent(t, 30)
+  else w.setU32(t + 76, v.framing)
   return t
 }
 
@@ -422,6 +424,7 @@ export function readHello(r: BodyReader, t: number): Hello {
     pdGeneration: r.fieldU64OrNone(t, vt, 24) as never,
     forwardTo: r.stringOrNone(t, vt, 26),
     forwardedFor: r.stringOrNone(t, vt, 28),
+    framing: r.fieldU32OrNone(t, vt, 30),
   }
 }
 

@@ -1086,8 +1086,13 @@ forwardedFor(optionalEncoding?:any):string|Uint8Array|null {
   return offset ? this.bb!.__string(this.bb_pos + offset, optionalEncoding) : null;
 }
 
+framing():number|null {
+  const offset = this.bb!.__offset(this.bb_pos, 30);
+  return offset ? this.bb!.readUint32(this.bb_pos + offset) : null;
+}
+
 static startHello(builder:flatbuffers.Builder) {
-  builder.startObject(13);
+  builder.startObject(14);
 }
 
 static addProtocolVersion(builder:flatbuffers.Builder, protocolVersion:number) {
@@ -1166,12 +1171,16 @@ static addForwardedFor(builder:flatbuffers.Builder, forwardedForOffset:flatbuffe
   builder.addFieldOffset(12, forwardedForOffset, 0);
 }
 
+static addFraming(builder:flatbuffers.Builder, framing:number) {
+  builder.addFieldInt32(13, framing, 0);
+}
+
 static endHello(builder:flatbuffers.Builder):flatbuffers.Offset {
   const offset = builder.endObject();
   return offset;
 }
 
-static createHello(builder:flatbuffers.Builder, protocolVersion:number, clusterId:bigint, role:NodeRole, nodeId:bigint, protocolVersionMax:number|null, features:bigint|null, nonceOffset:flatbuffers.Offset, proofOffset:flatbuffers.Offset, incarnation:bigint|null, newerIncarnation:bigint|null, pdGeneration:bigint|null, forwardToOffset:flatbuffers.Offset, forwardedForOffset:flatbuffers.Offset):flatbuffers.Offset {
+static createHello(builder:flatbuffers.Builder, protocolVersion:number, clusterId:bigint, role:NodeRole, nodeId:bigint, protocolVersionMax:number|null, features:bigint|null, nonceOffset:flatbuffers.Offset, proofOffset:flatbuffers.Offset, incarnation:bigint|null, newerIncarnation:bigint|null, pdGeneration:bigint|null, forwardToOffset:flatbuffers.Offset, forwardedForOffset:flatbuffers.Offset, framing:number|null):flatbuffers.Offset {
   Hello.startHello(builder);
   Hello.addProtocolVersion(builder, protocolVersion);
   Hello.addClusterId(builder, clusterId);
@@ -1191,6 +1200,8 @@ static createHello(builder:flatbuffers.Builder, protocolVersion:number, clusterI
     Hello.addPdGeneration(builder, pdGeneration);
   Hello.addForwardTo(builder, forwardToOffset);
   Hello.addForwardedFor(builder, forwardedForOffset);
+  if (framing !== null)
+    Hello.addFraming(builder, framing);
   return Hello.endHello(builder);
 }
 

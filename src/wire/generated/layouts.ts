@@ -385,7 +385,7 @@ export const emptyResponseLayout: Layout = {
 }
 
 export const helloLayout: Layout = {
-  name: 'Hello', isResponse: false, tableBytes: 80, vtable: [30, 80, 52, 4, 76, 12, 56, 20, 60, 64, 28, 36, 44, 68, 72],
+  name: 'Hello', isResponse: false, tableBytes: 84, vtable: [32, 84, 52, 4, 80, 12, 56, 20, 60, 64, 28, 36, 44, 68, 72, 76],
   fields: [
     { path: 'protocolVersion', slot: 4, bytes: 4, kind: FieldKind.U32, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'clusterId', slot: 6, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
@@ -400,6 +400,7 @@ export const helloLayout: Layout = {
     { path: 'pdGeneration', slot: 24, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'forwardTo', slot: 26, bytes: 4, kind: FieldKind.String, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'forwardedFor', slot: 28, bytes: 4, kind: FieldKind.String, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'framing', slot: 30, bytes: 4, kind: FieldKind.U32, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 

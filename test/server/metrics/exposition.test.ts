@@ -21,7 +21,7 @@ const board = JSON.parse(boardText) as { readonly panels: readonly { readonly ta
 /** None has a value for each region, key or client. */
 const boundedLabels = [
   'node', 'store', 'le', 'quantile', 'kind', 'stage', 'error', 'cause', 'of', 'ms', 'name', 'outcome', 'role', 'state', 'verdict', 'reason',
-  'certificate', 'lane',
+  'certificate', 'lane', 'peer', 'from', 'to',
 ]
 
 /** A release exported this name, so PD keeps it beside karst_pd_tso_clock_ahead_seconds, although promtool rejects the `_ms` suffix. */

@@ -1,0 +1,69 @@
+import type { Env, Timer } from '../../common/env.js'
+import { segmentBytesMax } from '../../wire/segments.js'
+import { SendWindow } from './send-window.js'
+
+/** The bytes that are sent, and perhaps compressed, in one event-loop iteration. */
+const turnBytesMax = 256 << 10
+/** A segment is an eighth of the window, so that an urgent message waits for little on a slow path. */
+const segmentsPerWindow = 8
+const segmentBytesMin = 2 << 10
+
+export interface PacedStream {
+  readonly isUrgent: boolean
+  readonly isEmpty: boolean
+  /** @returns the bytes sent, before compression */
+  sendSegment(bytesMax: number): number
+}
+
+/** Shares one send window among the streams of all connections to a node. They take turns, one segment each. */
+export class Pacer {
+  readonly window = new SendWindow()
+  readonly #env: Env
+  readonly #ready = new Set<PacedStream>()
+  #timer: Timer | undefined
+  #isResting = false
+
+  constructor(env: Env) { this.#env = env }
+
+  /** The stream is served from the next `pump` until it is empty. */
+  add(stream: PacedStream): void { this.#ready.add(stream) }
+
+  remove(stream: PacedStream): void {
+    this.#ready.delete(stream)
+    if (this.#ready.size > 0) return
+    this.#timer?.cancel()
+    this.#timer = undefined
+  }
+
+  /** Sends what the window allows, and arranges to send the rest. */
+  pump(): void {
+    if (this.#isResting || this.#ready.size === 0) return
+    const { window } = this
+    const nowMs = this.#env.clock.monotonicMs()
+    const bytesMax = Math.min(Math.max(Math.floor(window.bytes / segmentsPerWindow), segmentBytesMin), segmentBytesMax)
+    let leftBytes = turnBytesMax
+    // A stream that is added again moves to the end, where this loop finds it once more.
+    for (const stream of this.#ready) {
+      if (leftBytes <= 0) return this.#rest()
+      if (!stream.isEmpty && window.waitMs(stream.isUrgent, nowMs) > 0) continue
+      if (!stream.isEmpty) leftBytes -= stream.sendSegment(bytesMax)
+      this.#ready.delete(stream)
+      if (!stream.isEmpty) this.#ready.add(stream)
+    }
+    if (this.#ready.size === 0 || this.#timer !== undefined) return
+    const waitMs = window.waitMs(false, nowMs)
+    if (waitMs === Infinity) return
+    this.#timer = this.#env.setTimer(waitMs, () => {
+      this.#timer = undefined
+      this.pump()
+    })
+  }
+
+  #rest(): void {
+    this.#isResting = true
+    this.#env.defer(() => {
+      this.#isResting = false
+      this.pump()
+    })
+  }
+}

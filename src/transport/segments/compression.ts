@@ -1,0 +1,34 @@
+/** A streaming codec. Each connection has one context per side, so a small message can refer to the ones before it. */
+export interface Compression {
+  compressor(): Compressor
+  decompressor(): Decompressor
+}
+
+export interface Compressor {
+  /** @returns borrowed bytes, valid until the next call on any context */
+  compress(bytes: Uint8Array): Uint8Array
+  close(): void
+}
+
+export interface Decompressor {
+  /** @returns borrowed bytes, valid until the next call on any context; undefined unless the input yields exactly `plainBytes` */
+  decompress(bytes: Uint8Array, plainBytes: number): Uint8Array | undefined
+  close(): void
+}
+
+/** Compression has failed on a segment of at least this size if it leaves more than this share. */
+const judged = { bytesMin: 1 << 10, shareMax: 0.95 } as const
+const skipsMax = 32
+
+/** Skips compression on a stream whose data does not shrink, and tries again at doubling intervals. */
+export class CompressionTrial {
+  #skips = 0
+  #left = 0
+
+  shouldTry(plainBytes: number): boolean { return plainBytes < judged.bytesMin || this.#left-- <= 0 }
+
+  record(plainBytes: number, compressedBytes: number): void {
+    if (plainBytes < judged.bytesMin) return
+    this.#left = this.#skips = compressedBytes > plainBytes * judged.shareMax ? Math.min(2 * this.#skips + 1, skipsMax) : 0
+  }
+}
