@@ -267,7 +267,7 @@ export class ServerConnection implements ConnectionHandler, TurnTaker, Unfinishe
       return undefined
     }
     this.#caller = callerOf(this.#connection, hello.value)
-    const outcome = nodeRefusal(hello.value, this.#connection) ?? this.#handshake.onHello(hello.value)
+    const outcome = nodeRefusal(hello.value, this.#caller) ?? this.#handshake.onHello(hello.value)
     if ('reason' in outcome) {
       this.#refuse(outcome)
       return undefined

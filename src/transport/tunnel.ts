@@ -5,7 +5,7 @@
  *          ◀───────────────────── the target's Hello, then all messages, unchanged ─────
  *
  * The target serves it as the client's own connection, so its roles, quotas and limits apply. If either half ends, the other is
- * closed, and the client treats what it has sent as after any lost connection.
+ * closed, and the client treats what it has sent as after any lost connection. A node can be the client: its proof goes to the target.
  */
 import type { Connection, ConnectionHandler, Env, Timer } from '../common/env.js'
 import { overQuota, Quota } from '../common/quota.js'
@@ -33,8 +33,8 @@ export const tunnelLimits = {
 export type Caller = Pick<Connection, 'remote' | 'identity' | 'isLocal'>
 
 /** `forwardedFor` can only lower a connection's rights. A relayed client is never local. */
-export function callerOf(connection: Caller, { role, forwardedFor }: Hello): Caller {
-  if (forwardedFor === undefined || role !== 'client') return connection
+export function callerOf(connection: Caller, { forwardedFor }: Hello): Caller {
+  if (forwardedFor === undefined) return connection
   const [claimed = '', ...name] = forwardedFor.split(' ')
   const identity = connection.identity?.actingFor(name.join(' '), isRole(claimed) ? claimed : 'read-only')
   return { remote: connection.remote, identity, isLocal: false }
@@ -55,10 +55,9 @@ export class Tunnels {
   /** @param closeClient  must lead to the tunnel's `end` @returns the reason if it is refused */
   open(client: Connection, hello: Hello, closeClient: (reason: string) => void): Tunnel | string {
     const address = hello.forwardTo ?? ''
-    const slot = hello.role !== 'client' ? 'only the connections of clients are forwarded'
-      : !this.#isTarget(address)
-        ? `cannot forward to "${address.slice(0, 256)}": use the address of another node of this kind, as PD lists it`
-        : this.#slots.take(client) ?? overQuota(client, 'forwarded connections', tunnelLimits.tunnelsMax)
+    const slot = !this.#isTarget(address)
+      ? `cannot forward to "${address.slice(0, 256)}": use the address of another node of this kind, as PD lists it`
+      : this.#slots.take(client) ?? overQuota(client, 'forwarded connections', tunnelLimits.tunnelsMax)
     if (typeof slot !== 'string') return new Tunnel(this, client, hello, slot, closeClient)
     this.counters.add(outcomeCounter('refused'))
     return slot

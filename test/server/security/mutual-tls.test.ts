@@ -234,7 +234,8 @@ const patient = { timeoutMs: patienceMs }
 function open(as: CertificateFiles, address: string, more: Partial<Hello>): RpcChannel {
   const machine = openClientEnv({ name: 'test', log: noLog, tls: clientTls(as) })
   t.teardown(machine.close)
-  return openChannel({ env: machine.env, address, hello: () => ({ ...hello('client'), clusterId: 0n, ...more }) })
+  const secret = readClusterSecret(secretFile)
+  return openChannel({ env: machine.env, address, secret, hello: () => ({ ...hello('client'), clusterId: 0n, ...more }) })
 }
 
 t.test('a relayed connection has the rights of its client, and carries large values', async t => {
@@ -269,6 +270,13 @@ t.test('a relayed connection has the rights of its client, and carries large val
   t.equal(await tunnels(), '2')
   for (const channel of [writing, reading]) channel.close()
   await waitFor('the tunnels are closed', patienceMs, async () => await tunnels() === '0' || undefined)
+})
+
+t.test('a node proves the secret through a tunnel, and still needs an admin certificate', async t => {
+  const [via, forwardTo] = cluster.pdAddresses as [string, string]
+  const ping = (as: CertificateFiles) => open(as, via, { forwardTo, role: 'store', nodeId: 0 }).call('Ping', { sentAtMs: 0 }, patient)
+  t.match(await ping(node), { result: { ok: true } })
+  t.match(await ping(writer), { failure: { sent: false } })
 })
 
 t.test('gRPC: every member serves timestamps that are addressed to the leader', async t => {
