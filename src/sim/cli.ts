@@ -19,6 +19,7 @@ interface Flags {
   readonly twice?: boolean
   readonly json?: boolean
   readonly disks?: boolean
+  readonly oneZone?: boolean
 }
 
 /** `karst sim` */
@@ -33,6 +34,7 @@ export function register(program: Command): void {
     .option('--log <how>', '"full": print every event as it happens', logMode)
     .option('--twice', 'run each seed twice and compare the hashes of all events')
     .option('--disks', 'cluster level: also corrupt and fill disks')
+    .option('--one-zone', 'cluster level: never spread the cluster over distant zones')
     .option('--json', 'print one JSON object per run')
     .addHelpText('after', `
 Examples:
@@ -63,7 +65,8 @@ type Totals = { runs: number; failed: number; simulatedMs: number; wallMs: numbe
 
 async function one(simulator: Simulator, at: Level, seed: number, flags: Flags, totals: Totals): Promise<void> {
   const print = flags.log === 'full' && flags.json !== true ? (text: string): void => { process.stdout.write(`${text}\n`) } : undefined
-  const options = { seed, untilMs: flags.until, print, disksFail: flags.disks === true || simulator.needsDiskFaults }
+  const disksFail = flags.disks === true || simulator.needsDiskFaults
+  const options = { seed, untilMs: flags.until, print, disksFail, isOneZone: flags.oneZone === true }
   const { outcome, otherHash } = flags.twice === true
     ? await simulator.runTwice(at, options)
     : { outcome: await simulator.runSeed(at, options), otherHash: undefined }

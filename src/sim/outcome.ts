@@ -21,6 +21,7 @@ export interface Outcome {
   readonly plan: string
   /** Absent if no disk faults were enabled. */
   readonly disksFail?: boolean
+  readonly isOneZone?: boolean
   /** The last events, formatted. Empty unless the run failed. */
   readonly lastEvents: readonly string[]
 }
@@ -35,7 +36,7 @@ export function report(outcome: Outcome, commit: string): string {
   const { failure } = outcome
   if (failure === undefined) return `✓ sim  seed=${outcome.seed}  level=${outcome.level}  hash=${outcome.hash}`
   const until = Math.ceil(outcome.simulatedMs) + 1
-  const disks = outcome.disksFail === true ? ' --disks' : ''
+  const flags = `${outcome.disksFail === true ? ' --disks' : ''}${outcome.isOneZone === true ? ' --one-zone' : ''}`
   return [
     `✗ sim  seed=${outcome.seed}  level=${outcome.level}  commit=${commit}  at=${outcome.simulatedMs.toFixed(1)}ms  phase=${outcome.phase}`,
     `  plan     ${outcome.plan}`,
@@ -43,6 +44,6 @@ export function report(outcome: Outcome, commit: string): string {
     ...failure.facts.split('\n').map(line => `  ${line}`),
     `        ms  node       region  event          (last ${outcome.lastEvents.length}, --log full for all)`,
     ...outcome.lastEvents,
-    `  replay   npm run sim -- --seed ${outcome.seed} --level ${outcome.level} --until ${until}ms --log full${disks}`,
+    `  replay   npm run sim -- --seed ${outcome.seed} --level ${outcome.level} --until ${until}ms --log full${flags}`,
   ].join('\n')
 }

@@ -10,6 +10,7 @@ export interface SeedOptions {
   readonly print: ((text: string) => void) | undefined
   /** At cluster level, also corrupt and fill disks. A seed runs differently with and without it. */
   readonly disksFail?: boolean
+  readonly isOneZone?: boolean
 }
 
 /** Cluster seeds 1, 9, 17 and so on begin with the drill of timestamps. */

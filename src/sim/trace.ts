@@ -75,6 +75,8 @@ export function formatEvent(event: TraceEvent): string {
 /** A 32-bit FNV-1a hash, seeded with the length. */
 export function hashBytes(bytes: Uint8Array): number {
   let hash = 0x811c9dc5 ^ bytes.length
-  for (let at = 0; at < bytes.length; at++) hash = Math.imul(hash ^ bytes[at]!, 0x01000193)
+  // The oracles hash a value many times, so they sample one of 64 KiB or more. Its reader compares every byte.
+  const step = bytes.length < 64 << 10 ? 1 : bytes.length >> 12
+  for (let at = 0; at < bytes.length; at += step) hash = Math.imul(hash ^ bytes[at]!, 0x01000193)
   return hash >>> 0
 }

@@ -5,11 +5,12 @@ import { runSeed } from '../../src/sim/run.js'
 
 type Test = (typeof t)
 
-export const run = (level: Level, seed: number): Promise<Outcome> => runSeed(level, { seed, untilMs: undefined, print: undefined })
+export const run = (level: Level, seed: number, isOneZone = false): Promise<Outcome> =>
+  runSeed(level, { seed, untilMs: undefined, print: undefined, isOneZone })
 
 /** A clean run, or the whole report of what broke. */
-export async function mustPass(t: Pick<Test, 'equal'>, level: Level, seed: number): Promise<Outcome> {
-  const outcome = await run(level, seed)
+export async function mustPass(t: Pick<Test, 'equal'>, level: Level, seed: number, isOneZone = false): Promise<Outcome> {
+  const outcome = await run(level, seed, isOneZone)
   t.equal(outcome.failure === undefined ? 'passes' : report(outcome, 'this'), 'passes', `${level} level, seed ${seed}`)
   return outcome
 }

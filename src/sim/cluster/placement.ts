@@ -8,7 +8,7 @@ import type { RuleSet } from './plan.js'
 import type { Scene } from './scene.js'
 
 const zones = 3
-const zoneNames = ['z0', 'z1', 'z2']
+export const zoneNames = ['z0', 'z1', 'z2']
 /** Assigns zones round-robin, so that each zone has a store. */
 export const zoneAt = (index: number, names: readonly string[] = zoneNames): string => names[index % names.length]!
 const border = engineKeyOf(wireKeyOfText(0, 'k1'))

@@ -54,6 +54,16 @@ export interface ClusterPlan {
   readonly placement: PlacementPlan | undefined
   /** Undefined: all machines are close to each other. Otherwise stores have zone labels, also without rules. */
   readonly geo?: GeoPlan | undefined
+  readonly zoneEvents?: ZoneEvents
+}
+
+/** What happens between the zones of a run. */
+export interface ZoneEvents {
+  /** Mean ms between cuts of whole zones, and between changes of the priorities of PD's members; 0 for none. */
+  readonly cutMs: number
+  readonly priorityMs: number
+  /** The size of an incompressible value that is written, read and deleted once; 0 for none. */
+  readonly largeBytes: number
 }
 
 /**

@@ -14,6 +14,7 @@ import { describeCluster, drawClusterPlan } from './plan.js'
 import { epochOf, tilingMistake } from './region-audit.js'
 import { versionsIn } from './transactions.js'
 import { ClusterWorld } from './world.js'
+import { describeZones, withZones } from './zones.js'
 
 const file = 'sim/cluster/run.ts'
 /** Counts only the time during which all machines are up. */
@@ -28,12 +29,16 @@ const quietEventsMax = 0.105
 /** Events per process and GC round. PD scans all stores for locks and replicates the safe point, in some seeds ten times a second. */
 const gcRoundEvents = 4
 const stepMs = 250
+/** The share of seeds that spread over distant zones. */
+const zonesShare = 0.3
 
 /** Runs one seed at cluster level: bootstrap, faults, healing, an idle period, and the history check. */
 export async function runClusterLevel(options: RunOptions): Promise<Outcome> {
   const startedAt = options.wallMs()
   const random = new SimRandom(options.seed, 'cluster')
-  const plan = drawClusterPlan(random.fork('plan'), options.disksFail === true)
+  const inOneZone = drawClusterPlan(random.fork('plan'), options.disksFail === true)
+  const zones = random.fork('zone-plan')
+  const plan = options.isOneZone !== true && zones.chance(zonesShare) ? withZones(inOneZone, zones) : inOneZone
   const trace = new Trace(options.print)
   const world = new ClusterWorld(plan, random, trace)
   const state = { phase: 'safety' as Outcome['phase'], failure: undefined as OracleFailure | undefined }
@@ -68,8 +73,9 @@ export async function runClusterLevel(options: RunOptions): Promise<Outcome> {
   return {
     seed: options.seed, level: 'cluster', failure: state.failure, hash: trace.hash, phase: state.phase, simulatedMs: world.scheduler.now,
     wallMs: options.wallMs() - startedAt, events: world.scheduler.events, operations: operationsOf(world),
-    faults: Object.fromEntries(world.nemesis.counts), logged: Object.fromEntries(world.logged), plan: describeCluster(plan),
-    ...(options.disksFail === true && { disksFail: true }),
+    faults: Object.fromEntries(world.nemesis.counts), logged: Object.fromEntries(world.logged),
+    plan: `${describeCluster(plan)}; ${describeZones(plan)}`,
+    ...(options.disksFail === true && { disksFail: true }), ...(options.isOneZone === true && { isOneZone: true }),
     lastEvents: state.failure === undefined ? [] : lastEventsOf(trace, state.failure.regions, 40),
   }
 }
@@ -197,6 +203,7 @@ const leaderships = (world: ClusterWorld): ReadonlyMap<number, string> =>
 /** Describes what has not converged yet. RegionAudit checks that the replicas are equal. */
 function unconverged(world: ClusterWorld): string | undefined {
   if (world.storeHosts.some(host => host.store === undefined)) return 'a store is not up'
+  if (world.zoneActivity?.isDone === false) return 'a large value is still in use'
   const wary = world.storeHosts.find(({ store }) => store!.stats().unstableStoreIds?.some(id => world.storeIds().includes(id)))
   if (wary !== undefined) return `${wary.node.name} regards another store as unstable`
   const leaders = world.leaders()

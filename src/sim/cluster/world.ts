@@ -56,6 +56,7 @@ import { Transactions } from './transactions.js'
 import { VersionBook } from './version-book.js'
 import type { LedRange } from './version-book.js'
 import { Watcher } from './watcher.js'
+import { ZoneActivity } from './zones.js'
 
 const wallClocksAgreeMs = 1_000
 const file = 'sim/cluster/world.ts'
@@ -100,6 +101,7 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
   readonly transactions: Transactions
   /** Present only in runs with transactions. */
   readonly watcher: Watcher | undefined
+  readonly zoneActivity: ZoneActivity | undefined
   readonly letters: DelayedMessages
   readonly pdLetters: DelayedMessages
   readonly #operatorPd: PdClient
@@ -164,6 +166,7 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
     this.replicaProber = new ReplicaProber(this, prober, this.#operatorPd, () => this.infos())
     this.pdMembers = new PdMembers(this, this.#operatorPd, this.pdHosts)
     this.#checker = new RegionChecker(this, prober, this.book)
+    this.zoneActivity = plan.zoneEvents && new ZoneActivity(this, this.geography, plan.zoneEvents, this.#machine('large-client'))
     this.letters = new DelayedMessages(this, plan.oldLettersMs, id => this.storeHosts.find(host => host.identity?.storeId === id))
     this.pdLetters = new DelayedMessages(this, plan.oldLettersMs, id => this.pdHosts.find(host => host.memberId === id))
   }
@@ -232,6 +235,7 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
     this.diskFaults.start()
     this.pdMembers.start()
     this.#checker.start()
+    this.zoneActivity?.start()
     for (const one of [this.prober, this.pdProber, this.letters, this.pdLetters, this.barriers, this.placement]) one.start()
     for (const client of this.clients) client.start()
     if (this.clients.length > 0) this.replicaProber.start()
@@ -246,6 +250,7 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
     for (const client of this.clients) client.stop()
     this.transactions.stop()
     this.diskFaults.heal()
+    this.zoneActivity?.heal()
     this.nemesis.heal()
   }
 

@@ -18,6 +18,8 @@ export interface RunOptions {
   readonly wallMs: () => number
   /** Applies only at cluster level. */
   readonly disksFail?: boolean
+  /** Cluster level: draw no zones, and leave the rest of the plan as it is. */
+  readonly isOneZone?: boolean
 }
 
 const healMsMax = 60_000
