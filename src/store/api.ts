@@ -429,6 +429,8 @@ export interface StoreApi extends RegionStore {
     begin(snapshotId: string, envelope: RaftEnvelope, totalBytes: number, done: (error: ServerError | undefined) => void): void
     chunk(snapshotId: string, sequence: number, rows: Uint8Array, crc32c: number, done: (error: ServerError | undefined) => void): void
     end(snapshotId: string, chunks: number, crc32c: number, done: (error: ServerError | undefined) => void): void
+    /** Sends a snapshot on behalf of a region's leader. */
+    readonly delegate: RpcHandler<'DelegateSnapshot'>
   }
   /**
    * Splits a region. As with writes, a region error means that the split will not happen, and `Undetermined` that it may.

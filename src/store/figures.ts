@@ -54,6 +54,7 @@ export function storeFigures(parts: CountedParts): Readonly<Record<string, numbe
     raft_farthest_round_trip_seconds: shared.neighbours.farthestMs / 1_000,
     raft_elections_waiting: shared.elections.waiting,
     raft_elections_total: counters.elections, snapshots_sent_total: counters.snapshotsSent,
+    snapshots_delegated_total: counters.snapshotsDelegated, snapshots_delegation_failed_total: counters.snapshotFallbacks,
     snapshots_received_total: counters.snapshotsReceived, snapshots_failed_total: counters.snapshotsFailed,
     store_entries_applied_total: applier.entriesApplied, store_regions: peers.size, store_leaders: countOf(peers, peer => peer.isLeader),
     store_regions_salvaged_total: counters.salvaged,

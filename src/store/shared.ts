@@ -51,6 +51,9 @@ export interface StoreCounters {
   /** Regions that unsafe recovery has created on this store. */
   salvaged: number
   snapshotsSent: number
+  /** As the leader: snapshots that another replica sent instead, and those that it failed to send. */
+  snapshotsDelegated: number
+  snapshotFallbacks: number
   snapshotsReceived: number
   snapshotsFailed: number
   elections: number
@@ -104,6 +107,7 @@ export class StoreShared {
     messagesRefused: 0,
     messagesOut: 0, splits: 0, merges: 0, snapshotsSent: 0, snapshotsReceived: 0, snapshotsFailed: 0,
     elections: 0, salvaged: 0, diskHungMs: 0, appendsRefused: 0, snapshotsRefused: 0, followersDemoted: 0, transfersDeferred: 0,
+    snapshotsDelegated: 0, snapshotFallbacks: 0,
   }
   /** Replicas with unreadable metadata. They send nothing, so that they cannot break an earlier promise, until they are replaced. */
   readonly lost = new Map<RegionId, PeerId>()

@@ -145,6 +145,7 @@ class Store implements StoreApi {
       begin: (id, envelope, bytes, done) => { shared.guarded(() => { this.#receiver.begin(id, envelope, bytes, done) }) },
       chunk: (id, sequence, rows, crc, done) => { shared.guarded(() => { this.#receiver.chunk(id, sequence, rows, crc, done) }) },
       end: (id, chunks, crc, done) => { shared.guarded(() => { this.#receiver.end(id, chunks, crc, done) }) },
+      delegate: (request, respond) => { shared.guarded(() => { this.#sender.delegate.poll(request, respond) }) },
     }
   }
 
@@ -457,10 +458,7 @@ class Store implements StoreApi {
     this.#shared.guarded(() => { this.#hibernation.onLinkDown(storeId, peer => { this.#turn.markDirty(peer) }) })
   }
 
-  onLinkUp(storeId: StoreId): void {
-    this.#shared.neighbours.onLinkUp(storeId)
-    this.#hibernation.onLinkUp(storeId)
-  }
+  onLinkUp(storeId: StoreId): void { for (const part of [this.#shared.neighbours, this.#hibernation]) part.onLinkUp(storeId) }
 
   onConfigChanged(): void { for (const peer of this.#shared.peers.values()) if (peer.isLeader) this.#splitChecker.note(peer) }
   onPdForgot(): void { if (this.#isStarted) this.#shared.guarded(() => { this.#beats.retell() }) }

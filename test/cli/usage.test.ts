@@ -44,6 +44,7 @@ const wrong: readonly Case[] = [
   { args: ['ctl', 'region', 'split'], code: 2, says: /--key KEY or --region ID/ },
   { args: ['ctl', 'region', 'transfer-leader', '--region', '1'], code: 2, says: /'--to-store <id>' not specified/ },
   { args: ['ctl', 'operator', 'add', 'foo', '--region', '1', '--store', '2'], code: 2, says: /unknown operator "foo"; choose from add-learner/ },
+  { args: ['ctl', 'member', 'leader-priority', 'pd-1', '-1.5'], code: 2, says: /a whole number from -2147483648 to 2147483647, not -1.5/ },
   { args: ['ctl', 'store', 'zero'], code: 2, says: /a whole number/ },
   { args: ['ctl', 'status', ...nowhere], code: 1, says: /PD is unavailable/ },
   { args: ['store', '--adr', 'x:1', '--log-level', 'loud'], code: 2,

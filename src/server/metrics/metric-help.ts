@@ -137,6 +137,8 @@ const sentences: Readonly<Record<string, string>> = {
   raft_messages_sent_total: 'Raft messages to other stores.',
   region_merges_total: 'Merges of regions applied on this store.',
   region_splits_total: 'Splits of regions applied on this store.',
+  snapshots_delegated_total: 'Raft snapshots of regions led here that a replica in the recipient\'s zone sent instead.',
+  snapshots_delegation_failed_total: 'Delegated Raft snapshots that failed, so that this store sent its own across zones.',
   snapshots_failed_total: 'Outgoing Raft snapshots that were not delivered.',
   snapshots_received_total: 'Incoming Raft snapshots that completed.',
   snapshots_receiving: 'Incoming Raft snapshots in progress.',

@@ -43,6 +43,7 @@ export function storeHandlers(store: StoreApi, env: Env, txns: Txns, ttlClock?: 
     SnapshotBegin: ({ snapshotId, envelope, totalBytes }, respond) => {
       store.snapshots.begin(snapshotId, envelope, totalBytes, error => { respond(error === undefined ? ok({}) : err(error)) })
     },
+    DelegateSnapshot: store.snapshots.delegate,
     SnapshotChunk: ({ snapshotId, sequence, rows, crc32c }, respond) => {
       store.snapshots.chunk(snapshotId, sequence, rows, crc32c, error => { respond(error === undefined ? ok({}) : err(error)) })
     },

@@ -13,6 +13,8 @@ const votersMin = 3
 interface Transfer {
   readonly peer: Peer
   readonly to: PeerId
+  /** For a delegated transfer: the leader's verdict, because only it knows the state of the region's replicas. */
+  readonly hasLeisure?: boolean | undefined
 }
 
 /** Rate-limits a store's outgoing Raft snapshots (`snap-io-max-bytes-per-sec`). Repairs get the full rate, and rebalancing a lower one. */
@@ -36,9 +38,12 @@ export class SnapshotPace {
   }
 
   /** A transfer is not urgent if the store has client load that a burst would disturb, and the region is fully replicated. */
-  #hasLeisure({ peer, to }: Transfer): boolean {
-    const { asked, env, config } = this.#shared
-    if (asked.size === 0 || (peer.load?.flow.writtenBytes ?? 0) > writtenBytesMax || peer.isDamaged || peer.damaged.size > 0) return false
+  #hasLeisure(transfer: Transfer): boolean { return this.#shared.asked.size > 0 && (transfer.hasLeisure ?? this.canWait(transfer)) }
+
+  /** On the leader: whether the region could wait for a slow transfer. */
+  canWait({ peer, to }: Transfer): boolean {
+    const { env, config } = this.#shared
+    if ((peer.load?.flow.writtenBytes ?? 0) > writtenBytesMax || peer.isDamaged || peer.damaged.size > 0) return false
     const voters = peer.region?.peers.filter(votes) ?? []
     const [nowMs, silentMsMax] = [env.clock.monotonicMs(), config.electionTicksMin * config.tickMs]
     return voters.length >= votersMin && voters.every(({ peerId }) => peerId !== to && peer.answers(peerId, nowMs, silentMsMax))

@@ -22,6 +22,10 @@ import type { Peer } from '../peer/peer.js'
 import { sizeOf } from '../split/region-size.js'
 import { readOf } from '../shared.js'
 import type { StoreShared } from '../shared.js'
+import { SnapshotDelegate } from './snapshot-delegate.js'
+import type { Mandate } from './snapshot-delegate.js'
+import { delegate, delegateFor } from './snapshot-delegation.js'
+import type { StandbyJob } from './snapshot-delegation.js'
 import { SnapshotPace } from './snapshot-pace.js'
 import {
   applyKey, decodeApplyState, decodeRegion, decodeSnapshotData, encodeSnapshotData, mergeKey, regionKey,
@@ -50,12 +54,14 @@ export class SnapshotSender {
   readonly #replicas = new Backoffs<PeerId>(...storeLimits.snapshotBackoffMs)
   readonly #overlaps = new Backoffs<PeerId>(...storeLimits.snapshotOverlapBackoffMs)
   readonly #pace: SnapshotPace
+  readonly delegate: SnapshotDelegate
   #counter = 0
 
   constructor(shared: StoreShared, onEnd: (peer: Peer) => void) {
     this.#shared = shared
     this.#onEnd = onEnd
     this.#pace = new SnapshotPace(shared)
+    this.delegate = new SnapshotDelegate(shared, this)
   }
 
   get count(): number { return this.#prepared.size + this.#jobs.size }
@@ -116,37 +122,47 @@ export class SnapshotSender {
     return { region: decodeRegion(record), merge, ...decodeApplyState(applied) }
   }
 
-  /** Starts the transfer for one of Raft's Snapshot messages. */
-  send(peer: Peer, message: Message): void {
+  /** Starts the transfer for one of Raft's Snapshot messages, or with a mandate, for one of the leader's. */
+  send(peer: Peer, message: Message, mandate?: Mandate): void {
+    const giveUp = (): void => {
+      if (mandate === undefined) this.#report(peer, message.to, false)
+      else mandate.done('the address of the recipient is not known', undefined, 0)
+    }
     const snapshotId = message.snapshot && decodeSnapshotData(message.snapshot.data)?.snapshotId
     const prepared = snapshotId === undefined ? undefined : this.#prepared.get(snapshotId)
-    if (snapshotId === undefined || prepared === undefined) return this.#report(peer, message.to, false)
+    if (snapshotId === undefined || prepared === undefined) return giveUp()
     this.#prepared.delete(snapshotId)
     const to = peer.peerRef(message.to)
     const channel = to && this.#shared.deps.bulkChannel(to.storeId)
     if (to === undefined || channel === undefined) {
       prepared.view.release()
-      return this.#report(peer, message.to, false)
+      return giveUp()
     }
-    const job = new SendJob(this.#shared, { ...prepared, snapshotId, envelope: peer.envelope(message, to), channel },
+    const envelope = { ...peer.envelope(message, to), from: mandate?.leader ?? peer.self }
+    const job = new SendJob(this.#shared, { ...prepared, snapshotId, envelope, channel, mandate },
       this.#pace, reason => {
         this.#onOutcome(to, job, reason)
         if (reason === undefined) this.#shared.snapshotTimes.observe(this.#shared.env.clock.monotonicMs() - prepared.madeAtMs)
         this.#ended(job, peer, message.to, reason)
       })
     this.#jobs.add(job)
-    job.start()
+    const by = mandate === undefined ? delegateFor(this.#shared, peer, to) : undefined
+    if (by === undefined) job.start()
+    else delegate(this.#shared, by, { envelope, snapshotId, hasLeisure: this.#pace.canWait(job) }, job)
   }
 
   #ended(job: SendJob, peer: Peer, to: NodeId, failure: string | undefined): void {
     this.#jobs.delete(job)
     const { counters, env } = this.#shared
-    if (failure === undefined) counters.snapshotsSent++
+    if (job.isDelegated && failure === undefined) counters.snapshotsDelegated++
+    else if (failure === undefined) counters.snapshotsSent++
     else counters.snapshotsFailed++
     const fields = { region: peer.regionId, peer: to, bytes: job.bytesSent, chunks: job.chunks, reason: failure }
+    const done = job.isDelegated ? 'snapshot.delegated' : 'snapshot.sent'
     const isUsual = failure === undefined || job.refusal?.kind === 'EpochNotMatch'
-    env.log(isUsual ? 'info' : 'warn', failure === undefined ? 'snapshot.sent' : 'snapshot.send-failed', fields)
-    this.#report(peer, to, failure === undefined)
+    env.log(isUsual ? 'info' : 'warn', failure !== undefined ? 'snapshot.send-failed' : done, fields)
+    if (job.mandate === undefined) this.#report(peer, to, failure === undefined)
+    else job.mandate.done(failure, job.refusal, job.bytesSent)
   }
 
   #report(peer: Peer, to: NodeId, isOk: boolean): void {
@@ -169,8 +185,13 @@ export class SnapshotSender {
       prepared.view.release()
       this.#prepared.delete(id)
     }
-    for (const job of this.#jobs) if (job.peer.isRemoved || !job.peer.isLeader) job.abort('leadership was lost')
-    for (const job of this.#jobs) job.keepAlive()
+    for (const job of this.#jobs) {
+      const { mandate, peer } = job
+      const lapse = mandate !== undefined ? mandate.lapse() : peer.isRemoved || !peer.isLeader ? 'leadership was lost' : undefined
+      if (lapse !== undefined) job.abort(lapse)
+      else job.keepAlive()
+    }
+    this.delegate.patrol(nowMs)
   }
 
   stop(): void {
@@ -188,10 +209,11 @@ interface JobParts {
   readonly snapshotId: string
   readonly envelope: RaftEnvelope
   readonly channel: RpcChannel
+  readonly mandate: Mandate | undefined
 }
 
 /** One transfer: begin, a window of chunks, end. After a broken connection it resumes at the first unacknowledged chunk. */
-class SendJob {
+class SendJob implements StandbyJob {
   readonly #shared: StoreShared
   readonly #parts: JobParts
   readonly #pace: SnapshotPace
@@ -215,6 +237,8 @@ class SendJob {
   /** The receiver accepted SnapshotBegin. */
   isAccepted = false
   refusal: ServerError | undefined
+  /** Another replica has sent the snapshot instead. */
+  isDelegated = false
 
   constructor(shared: StoreShared, parts: JobParts, pace: SnapshotPace, done: (failure: string | undefined) => void) {
     this.#shared = shared
@@ -227,10 +251,25 @@ class SendJob {
   get peer(): Peer { return this.#parts.peer }
   get to(): PeerId { return this.#parts.to }
   get chunks(): number { return this.#sequence }
+  get isOver(): boolean { return this.#isOver }
+  get mandate(): Mandate | undefined { return this.#parts.mandate }
+  get hasLeisure(): boolean | undefined { return this.mandate?.hasLeisure }
+
+  onDelegateProgress(bytes: number): void {
+    this.bytesSent = bytes
+    this.#parts.view.renew(storeLimits.pinMsMax)
+  }
+
+  onDelegateEnded(refusal: ServerError | undefined): void {
+    this.isDelegated = true
+    this.refusal = refusal
+    this.#end(refusal && describe(refusal))
+  }
 
   start(): void {
     const { envelope, snapshotId, region, channel } = this.#parts
-    const request = { regionId: region.regionId, envelope, snapshotId, totalBytes: sizeOf(this.#shared.engine, region).bytes }
+    const { bytes: totalBytes } = sizeOf(this.#shared.engine, region)
+    const request = { regionId: region.regionId, envelope, snapshotId, totalBytes, isDelegated: this.mandate !== undefined }
     channel.send('SnapshotBegin', request, attemptOf(storeLimits.snapshotStallMs), result => {
       this.#guarded(() => {
         this.isAccepted = this.#isGood(result)

@@ -68,6 +68,9 @@ session('cluster and members', 3, async (ctl, cluster, t) => {
   await ctl('member leader resign', 'POST leader/resign')
   await cluster.sleep(3_000)
   t.same([cluster.leader === heir, termOf()], [false, term + 1], 'once')
+  await ctl('member leader_priority', `POST members/name/${heir} {"leader-priority":5}`, 'success')
+  await shows(cluster, 'GET leader', new RegExp(`"name":"${heir}".*"leader_priority":5`))
+  await ctl('member leader_priority', `POST members/name/${heir} {"leader-priority":0}`)
   const dead = cluster.followers[1]!
   cluster.kill(dead)
   await shows(cluster, 'GET health', new RegExp(`${dead}:2379"],"health":false`))

@@ -35,6 +35,8 @@ t.test('a wrong path or value is told what is allowed, and changes nothing', t =
     ['POST regions/split {"split_keys":["61"]}', 400, /memcomparable/], ['POST config/rule {"group_id":"g","id":"r","role":"x"}', 400, /voter, leader/],
     ['DELETE config/rule/pd/default', 400, /with these rules/], ['POST config/placement-rule []', 400, /with these rules/],
     ['DELETE members/name/x', 404, /it has pd-1/], ['DELETE members/name/pd-1', 400, /last voter/], ['POST leader/resign', 400, /no other voter/],
+    ['POST members/name/x {"leader-priority":1}', 404, /it has pd-1/], ['POST members/name/pd-1 {}', 400, /must have a leader-priority/],
+    ['POST members/name/pd-1 {"leader-priority":"high"}', 400, /leader-priority must/], ['POST members/name/pd-1 {"leader-priority":3e9}', 400, /2147483647/],
   ]
   for (const [line, code, error] of cases) t.match(await http(cluster, line), { code, json: { code: String, error } }, line.substring(0, 80))
   t.same(await state(), before)
