@@ -85,7 +85,7 @@ export class PdServer {
       if (leadership === undefined || !this.#node.hasLease || this.#node.clusterId === 0n) {
         if (!this.#node.awaitLease(context.arrivedAtMs, () => { handler(request, respond, context) })) respond(err(this.#node.notLeader()))
       } else {
-        if (context.role === 'store') leadership.lockout.heard(context.nodeId as StoreId, context.arrivedAtMs)
+        if (context.role === 'store') leadership.lockout.heard(context.nodeId as StoreId, context.arrivedAtMs, context.isForwarded)
         handle(leadership, request, respond, context)
       }
     }
@@ -134,8 +134,8 @@ export class PdServer {
   #memberHandlers(greetings: Greetings): RpcHandlers {
     const { changes } = this.#membership
     return {
-      GetMembers: (_request, respond, { role, nodeId }) => {
-        if (role === 'store') greetings.onSearch(nodeId)
+      GetMembers: (_request, respond, { role, nodeId, isForwarded }) => {
+        if (role === 'store') greetings.onSearch(nodeId, isForwarded)
         respond(ok({ clusterId: this.#node.clusterId, members: this.#node.members(), generation: this.#node.state.generation }))
       },
       JoinMember: (request, respond, context) => { this.#membership.join(request, respond, context) },

@@ -55,6 +55,8 @@ export interface RpcHandlerContext {
   readonly identity?: Identity | undefined
   /** The feature bits that the sender supports (wire/features.ts). */
   readonly features: bigint
+  /** The connection is relayed by another node (tunnel.ts). */
+  readonly isForwarded?: boolean
   /** When the request arrived, on the monotonic clock. */
   readonly arrivedAtMs: number
   /** `respond` encodes the response before it returns, so the handler may reuse the response's memory afterwards. */

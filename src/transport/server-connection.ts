@@ -383,8 +383,9 @@ export class ServerConnection implements ConnectionHandler, TurnTaker, Unfinishe
 
   /** Creates the context that all requests of one message share. */
   #contextAt(arrivedAtMs: number): RpcHandlerContext {
-    const [{ role, nodeId, features }, { remote, identity }] = [this.#peer!, this.#caller]
-    return { remote, identity, role, nodeId, features: features ?? 0n, arrivedAtMs, isWrittenAtOnce: true }
+    const [{ role, nodeId, features, forwardedFor }, { remote, identity }] = [this.#peer!, this.#caller]
+    const isForwarded = forwardedFor !== undefined
+    return { remote, identity, role, nodeId, features: features ?? 0n, arrivedAtMs, isWrittenAtOnce: true, isForwarded }
   }
 
   #answer(name: RpcName, id: number, result: RpcResult<RpcName>, frameBytes: number, reserveBytes: number): void {

@@ -10,8 +10,9 @@ export class Lockout {
   readonly #heardAtMs = new Map<StoreId, number>()
   readonly #searches = new Map<StoreId, { readonly firstMs: number; readonly lastMs: number }>()
 
-  /** Records that a request from the store reached the leader. */
-  heard(store: StoreId, nowMs: number): void {
+  /** Records that a request from the store reached the leader. One that came through another member counts as a search. */
+  heard(store: StoreId, nowMs: number, isForwarded = false): void {
+    if (isForwarded) return this.searches(store, nowMs)
     this.#heardAtMs.set(store, nowMs)
     this.#searches.delete(store)
   }

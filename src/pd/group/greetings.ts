@@ -6,6 +6,8 @@ import type { Requests } from '../../wire/messages.js'
 import type { MemberNode } from '../member-node.js'
 
 const greetMs = 1_000
+/** How long a member counts as reachable after a store's search. A store stops searching once it has a tunnel to the leader. */
+const reachedMs = 30_000
 
 /**
  * A message that members exchange once a second outside Raft. It carries what Raft cannot: a member's new address, that a
@@ -32,11 +34,11 @@ export class Greetings {
   get #nowMs(): number { return this.#node.env.clock.monotonicMs() }
 
   /** Called when a store asks this member for the leader. */
-  onSearch(nodeId: number): void {
+  onSearch(nodeId: number, isForwarded = false): void {
     const { leadership, state } = this.#node
     if (!state.stores.has(storeId(nodeId))) return
     if (leadership === undefined) this.#searching.add(storeId(nodeId))
-    else leadership.lockout.heard(storeId(nodeId), this.#nowMs)
+    else leadership.lockout.heard(storeId(nodeId), this.#nowMs, isForwarded)
   }
 
   readonly answer: RpcHandler<'GreetMember'> = ({ peerUrls, searchingStoreIds }, respond, { nodeId }) => {
@@ -46,7 +48,7 @@ export class Greetings {
     const isOut = isRetired && !members.some(member => member.memberId === nodeId)
     if (!isOut && nodeId !== memberId) directory.told(nodeId, peerUrls)
     respond(ok({ memberId, members, isRemoved: isOut && isLeader && group.areMembersSettled, ...preference.report() }))
-    if (!isRetired && searchingStoreIds.length > 0) this.#onSearches(nodeId, searchingStoreIds)
+    if (!isRetired) this.#onSearches(nodeId, searchingStoreIds)
   }
 
   #onSearches(at: number, stores: readonly StoreId[]): void {
@@ -54,8 +56,8 @@ export class Greetings {
     if (leadership === undefined) return
     const { lockout } = leadership
     for (const store of stores) if (state.stores.has(store)) lockout.searches(store, this.#nowMs)
-    this.#reachedAtMs.set(at, this.#nowMs)
-    const isReached = (id: number): boolean => this.#nowMs - (this.#reachedAtMs.get(id) ?? -Infinity) < 2 * greetMs
+    if (stores.length > 0) this.#reachedAtMs.set(at, this.#nowMs)
+    const isReached = (id: number): boolean => this.#nowMs - (this.#reachedAtMs.get(id) ?? -Infinity) < reachedMs
     if (!lockout.isMajority(this.#nowMs) || !group.handOver(isReached)) return
     preference.onLockedOut()
     env.log('warn', 'pd.stores-locked-out', { stores: lockout.count(this.#nowMs), handsOverTo: group.transferee })

@@ -222,6 +222,7 @@ export class StoreAssembly {
       remembered: this.identity && { clusterId: this.identity.clusterId, addresses: keeper.pdAddresses },
       onMembers: addresses => { if (this.store !== undefined) void keeper.rememberPd(addresses.filter(one => !pdAddresses.includes(one))) },
       channelFor: address => openChannel({ env, address, hello, secret }),
+      openTunnel: (address, forwardTo) => openChannel({ env, address, secret, hello: () => ({ ...hello(), forwardTo }) }), isNode: true,
       onLeaderFound: () => {
         this.adapter?.onLeaderFound()
         this.store?.onPdForgot()
