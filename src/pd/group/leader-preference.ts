@@ -139,8 +139,9 @@ export class LeaderPreference implements Whereabouts {
   metrics(): Record<string, number> {
     const { priorityOf, memberId } = this.#ports
     return {
-      pd_leader_priority: priorityOf(memberId), pd_majority_round_trip_seconds: (this.report().majorityRttMs ?? 0) / 1_000,
-      pd_members_unstable: this.#otherVoters.filter(id => !this.#isStable(id)).length, pd_preferred_transfers_total: this.#handOvers,
+      pd_raft_leader_priority: priorityOf(memberId), pd_raft_majority_round_trip_seconds: (this.report().majorityRttMs ?? 0) / 1_000,
+      pd_raft_members_unstable: this.#otherVoters.filter(id => !this.#isStable(id)).length,
+      pd_raft_preferred_transfers_total: this.#handOvers,
     }
   }
 }

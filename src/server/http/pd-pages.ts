@@ -66,7 +66,8 @@ export function pdFigures(node: PdNode): Record<string, number> {
   return {
     pd_is_leader: node.isLeader ? 1 : 0, pd_has_lease: node.hasLease ? 1 : 0, pd_raft_term: raft.term,
     pd_raft_committed_index: raft.committed, pd_raft_applied_index: raft.applied, pd_raft_log_entries: raft.last - raft.first + 1,
-    ...node.preference.metrics(), pd_lease_waits_total: node.leaseWaits, pd_election_slack_seconds: node.group.slackMs / 1_000,
+    ...node.preference.metrics(), pd_raft_lease_waits_total: node.leaseWaits,
+    pd_raft_election_slack_seconds: node.group.slackMs / 1_000,
     pd_disk_stalled_seconds: node.group.stalledMs / 1_000,
     pd_region_sync_regions: node.regions.size, pd_region_sync_lag_seconds: node.regions.lagMs / 1_000,
     // Only the leader reports cluster-wide metrics, so that sums over all members are correct.

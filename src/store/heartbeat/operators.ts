@@ -84,7 +84,7 @@ export class Operators {
       case 'transferLeader':
         // Do not abort a transfer that is already in progress. PD will resend the operator.
         if (operator.peer.peerId === peer.peerId || peer.node.leadTransferee !== 0) return
-        if (operator.isForced !== true && this.#isPremature(operator.peer)) this.#shared.counters.transfersDeferred++
+        if (operator.isForced !== true && this.#isPremature(peer, operator.peer)) this.#shared.counters.transfersDeferred++
         else this.#tools.handOver.handOver(peer, operator.peer)
         return
       case 'mergeRegion':
@@ -94,7 +94,9 @@ export class Operators {
   }
 
   /** PD may have been cut off together with the target's zone, and so not know yet that it is unstable. */
-  #isPremature({ storeId }: PeerRef): boolean {
+  #isPremature({ node }: Peer, { storeId, peerId }: PeerRef): boolean {
+    // A target that has not responded in this term may be the leader that was just lost.
+    if (node.matchOf(peerId) === 0) return true
     const { neighbours, deps, isStopping } = this.#shared
     const isUrgent = isStopping || deps.topology?.isBarred(deps.storeId) === true
     return !isUrgent && !neighbours.isStable(storeId) && neighbours.isInOtherZone(storeId)

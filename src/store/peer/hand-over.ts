@@ -67,9 +67,7 @@ export class HandOver {
     if (peer.hasWork) this.#turn.markDirty(peer)
     const progress = peer.node.status().progress.get(to.peerId)
     const isBusy = !peer.isStuck && peer.node.pendingConfIndex > (peer.state?.visibleIndex ?? logIndex(0))
-    // A target that has not responded in this term may be the leader that was just lost.
-    if (progress === undefined || progress.match === 0 || isBusy) return false
-    if (progress.match + storeLimits.transferLagEntriesMax < peer.node.lastIndex) return false
+    if (progress === undefined || isBusy || progress.match + storeLimits.transferLagEntriesMax < peer.node.lastIndex) return false
     // Even a few entries can be many bytes, in which case flow control has kept them from being sent.
     if (progress.next + storeLimits.transferUnsentEntriesMax < peer.node.committed) return false
     if (peer.isPreparing) return true
