@@ -5,7 +5,7 @@ import type { Zone } from '../../src/verify/zones/three-zones.js'
 import { median } from '../harness/figures.js'
 import { isServed } from './reads.js'
 import type { Outcome } from './outcomes.js'
-import { counted, Counter, expectValue, longRoundTrips, sample, secondsText, tripsText } from './trial.js'
+import { counted, Counter, expectValue, longRoundTrips, sample, secondsText, timed, tripsText } from './trial.js'
 import type { Leadership, Trial } from './trial.js'
 
 const lookMs = 250
@@ -129,4 +129,27 @@ export async function flapping(trial: Trial): Promise<Outcome> {
       + returnText(backMs === undefined ? undefined : backMs + phaseMs),
     isMet: returns === 0 && stalls.every(({ fromMs }) => fromMs < phaseMs) && stalls.length <= 1 && backMs !== undefined,
   }
+}
+
+export async function zoneLoss(trial: Trial): Promise<Outcome> {
+  const limitMs = 10_000
+  const counter = new Counter('loss/counter')
+  const [texts, times]: [string[], number[]] = [[], []]
+  for (const [lost, from] of [['c', 'a'], ['a', 'b'], ['b', 'a']] as const) {
+    await trial.reset()
+    const client = await trial.client(from, { timeoutMs: 3 * limitMs })
+    await counter.increment(client)
+    trial.cluster.network.isolate(lost)
+    const firstMs = await timed(async () => {
+      await counter.check(client)
+      await counter.increment(client)
+    })
+    // PD may first move leaders away from c, if c won their elections.
+    await trial.pause(5_000)
+    const latencies = await sample(() => counter.increment(client))
+    times.push(firstMs)
+    texts.push(`without ${lost}: ${from} commits after ${secondsText(firstMs)}, then in ${tripsText(latencies)}`)
+  }
+  await counter.check(await trial.client('c'))
+  return { measured: texts.join('; '), isMet: Math.max(...times) <= limitMs }
 }

@@ -42,6 +42,8 @@ export const geoRows: readonly GeoRow[] = [
     run: async trial => await (await failures()).oneWay(trial) },
   { name: 'flapping', situation: 'a is cut off for 3 s and back for 3 s, five times',
     required: 'leaders return only once a is stable; b stalls once', run: async trial => await (await failures()).flapping(trial) },
+  { name: 'zone-loss', situation: 'each zone in turn is cut off', required: 'transactions commit again within 10 s',
+    run: async trial => await (await failures()).zoneLoss(trial) },
   { name: 'compression', situation: 'bytes between zones for JSON rows', required: 'at most half of those without compression',
     run: async trial => await (await import('./compression.js')).compression(trial) },
 ]
