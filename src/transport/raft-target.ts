@@ -4,7 +4,7 @@ import type { StoreId } from '../common/ids.js'
 import { limits } from '../common/limits.js'
 import { encodeRaft } from '../wire/codec.js'
 import type { FrameError, FrameReader } from '../wire/frame.js'
-import type { FrameWriter } from '../wire/frame-writer.js'
+import { FrameWriter } from '../wire/frame-writer.js'
 import type { Hello, RaftEnvelope } from '../wire/messages.js'
 import { envelopeBytes } from '../wire/raft-block.js'
 import { Backoff } from './backoff.js'
@@ -20,7 +20,7 @@ import type { PeerPath } from './peers/peer-path.js'
 import type { PeerPaths } from './peers/peer-paths.js'
 import { AppendQueues } from './segments/append-queues.js'
 import type { Compression } from './segments/compression.js'
-import { smallBytesMax } from './segments/segment-sender.js'
+import { mediumBytesMax, smallBytesMax } from './segments/segment-sender.js'
 import type { SegmentSender } from './segments/segment-sender.js'
 
 export interface RaftTargetParts {
@@ -32,7 +32,7 @@ export interface RaftTargetParts {
   readonly counters: Counters
   readonly paths: PeerPaths
   readonly compression: Compression | undefined
-  /** Shared by all targets. It is empty between frames. */
+  /** Shared by all targets, for one frame at a time. */
   readonly writer: FrameWriter
   readonly onUp: (to: StoreId, theirs: Hello) => void
   readonly onDown: (to: StoreId) => void
@@ -264,9 +264,11 @@ export class RaftTarget implements LinkOwner {
   #queuesOn(segments: SegmentSender): AppendQueues {
     return new AppendQueues(segments, {
       encode: envelopes => {
-        const frame = this.#encode(envelopes) ? copyBytes(this.#parts.writer.view()) : undefined
-        this.#parts.writer.reset()
-        return frame
+        // A large frame gets a writer of its own, which saves copying megabytes on the event loop.
+        const shared = this.#parts.writer
+        const writer = envelopeBytes(envelopes[0]!) > mediumBytesMax ? new FrameWriter() : shared
+        if (!this.#encode(envelopes, writer)) return undefined
+        return writer === shared ? copyBytes(writer.view()) : writer.view()
       },
       overdueAtMs: () => this.#env.clock.monotonicMs() + transportLimits.beatMs + 2 * this.#path.rttMs,
     })
@@ -292,16 +294,16 @@ export class RaftTarget implements LinkOwner {
   }
 
   #sendFrame(link: Link, envelopes: readonly RaftEnvelope[]): void {
-    if (!this.#encode(envelopes)) return
     const { writer } = this.#parts
+    if (!this.#encode(envelopes, writer)) return
     if (link.segments === undefined) link.send(writer.view())
     else link.segments.sendControl(writer.view())
     writer.reset()
   }
 
-  /** Leaves the frame in the shared writer. @returns false if it is too large */
-  #encode(envelopes: readonly RaftEnvelope[]): boolean {
-    const { writer, counters } = this.#parts
+  /** Replaces the writer's contents with the frame. @returns false if it is too large */
+  #encode(envelopes: readonly RaftEnvelope[], writer: FrameWriter): boolean {
+    const { counters } = this.#parts
     writer.reset()
     if (encodeRaft(envelopes, writer) !== undefined) {
       counters.add(droppedOversize, envelopes.length)

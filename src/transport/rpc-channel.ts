@@ -261,7 +261,8 @@ class Channel implements RpcChannel, LinkOwner {
   #segmentsFor({ isBulk }: Call, bytes: number): SegmentSender | undefined {
     if (bytes <= smallBytesMax && !isBulk) return undefined
     const segments = this.#link?.segments
-    const isPaced = bytes > transportLimits.unpacedBytesMax || this.#path.needsPacing(this.#env.clock.monotonicMs())
+    const nowMs = this.#env.clock.monotonicMs()
+    const isPaced = bytes > transportLimits.unpacedBytesMax || (isBulk ? this.#path.needsPacing(nowMs) : this.#path.isFarOrSlow(nowMs))
     return isPaced || (isBulk && segments?.isEmpty(Stream.Large) === false) ? segments : undefined
   }
 

@@ -4,7 +4,9 @@ import { Pacer } from '../pacing/pacer.js'
 /** The round-trip time is the lowest of this many samples, so that a queue or a busy event loop does not count as distance. */
 const rttSamples = 8
 /** A path is local if it has ever been faster than the first, and is now faster than the second, which allows for load. */
-const localRttMs = { lowestMax: 3, recentMax: 20 } as const
+const localRttMs = { lowestMax: 3, recentMax: 50 } as const
+/** A client's only sample may be its handshake, which includes cold code on both sides. */
+const farRttMsMin = 15
 /** How long a local path counts as slow after its pings were held up behind data. */
 const slowMs = 60_000
 
@@ -45,9 +47,11 @@ export class PeerPath {
 
   /** Whether bulk data must be paced. On a fast local path that would only cost time. */
   needsPacing(nowMs: number): boolean {
-    const isDistant = this.#lowestRttMs >= localRttMs.lowestMax || this.#rttMs >= localRttMs.recentMax
-    return isDistant || this.isInOtherZone || nowMs < this.#slowUntilMs
+    return this.#lowestRttMs >= localRttMs.lowestMax || this.#rttMs >= localRttMs.recentMax || this.isFarOrSlow(nowMs)
   }
+
+  /** The stricter test for requests, whose connections may have been measured only under load. */
+  isFarOrSlow(nowMs: number): boolean { return this.isInOtherZone || this.#lowestRttMs >= farRttMsMin || nowMs < this.#slowUntilMs }
 
   /** Call it after a round trip has been measured. */
   pacer(env: Env): Pacer {

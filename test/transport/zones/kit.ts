@@ -51,6 +51,7 @@ export class Pair {
   readonly #random = new SimRandom(seed, 'pair')
   readonly #scheduler = new Scheduler(this.#random.fork('scheduler'))
   readonly geography = new Geography(this.#scheduler, this.#random.fork('paths'))
+  readonly #wires = new Links(this.#random.fork('links'), this.geography)
   readonly paths = new PeerPaths()
   readonly arrivals: { readonly envelope: RaftEnvelope; readonly atMs: number }[] = []
   readonly links: RaftLinksHandle
@@ -61,7 +62,7 @@ export class Pair {
 
   private constructor(quality: PathQuality, options: PairOptions) {
     const [scheduler, random] = [this.#scheduler, this.#random]
-    const network = new SimNetwork(new Links(random.fork('links'), this.geography), random.fork('network'))
+    const network = new SimNetwork(this.#wires, random.fork('network'))
     const world: SimWorld = {
       scheduler, random, trace: new Trace(undefined), networkOf: env => network.of(env),
       onCrash: (_node, error) => { throw error }, onEnded: () => undefined, onFailpoint: () => undefined,
@@ -103,6 +104,15 @@ export class Pair {
 
   label(zones: readonly string[]): void {
     this.paths.learn(storeId(1), zones.map((zone, at) => ({ storeId: storeId(at + 1), labels: { zone } }) as Partial<StoreMeta> as StoreMeta))
+  }
+
+  /** From now on, the event loop of one side reads its input only at random intervals of up to `msMax`. */
+  overload(side: 'a' | 'b', msMax: number): void {
+    const ms = this.#random.float() * msMax
+    const to = this.nowMs + ms
+    // The network applies this when bytes are sent, so it is shifted by their way.
+    this.#wires.clog(side === 'a' ? 'b' : 'a', side, to + (this.geography.pipeBetween('a', 'b')?.quality.rttMs ?? 0) / 2)
+    this.#scheduler.after(ms, () => { this.overload(side, msMax) })
   }
 
   pass(ms: number): void {

@@ -79,6 +79,15 @@ void t.test('a path that became slow and distant while it was idle is measured a
   t.ok(waitMs <= 60 && pair.nowMs - startMs < 2_900, `it took ${pair.nowMs - startMs} ms, and others waited ${waitMs} ms at most`)
 })
 
+void t.test('overloaded event loops at both ends do not choke a path', async t => {
+  for (const [path, withinMs] of [[{ rttMs: 2, mbitPerSecond: 1_000 }, 400], [{ rttMs: 60, mbitPerSecond: 20 }, 2_900]] as const) {
+    const pair = await Pair.start(path)
+    for (const side of ['a', 'b'] as const) pair.overload(side, 20)
+    const tookMs = pair.delayOf(append(1, 1, sixMb))
+    t.ok(tookMs < withinMs, `${Math.round(tookMs)} ms`)
+  }
+})
+
 void t.test('a busy event loop, which delays and batches receipts, does not shrink the window', async t => {
   const window = new SendWindow()
   window.observeRtt(2)
