@@ -178,6 +178,11 @@ interface ConnectionHandler {
     onOpen?(): void;
     /** @param bytes  valid only during the call, unless the connection has `isGiving` */
     onMessage(bytes: Uint8Array): void;
+    /**
+     * Called for outgoing connections when a step of the dial is done, or when more of an incomplete frame has arrived.
+     * @param pendingBytes  what has arrived and was not passed to `onMessage` yet
+     */
+    onProgress?(pendingBytes: number): void;
     /** The send buffer has drained. */
     onDrain?(): void;
     /** Called exactly once. No message is delivered after it. */
@@ -2195,6 +2200,14 @@ type CallResult<N extends RpcName> = {
 };
 interface CallOptions {
     readonly timeoutMs: number;
+    /**
+     * Makes `timeoutMs` the limit of an attempt, and this the caller's own, which is never exceeded. The attempt then also gets the
+     * round-trip time, and starts anew whenever something that holds it up makes progress: the dial, its upload, data ahead of it in
+     * either direction, or the server's replication over a slow link.
+     */
+    readonly limitMs?: number;
+    /** Bulk calls stay in order, and yield to other traffic whatever their size. Any other call may overtake a larger one. */
+    readonly isBulk?: boolean;
     readonly signal?: AbortSignal;
 }
 /** Makes calls to one address. Connects on first use, and reconnects with backoff and jitter. */
@@ -2635,7 +2648,7 @@ interface CallSettings {
     /** The time limit for the whole call, including region lookups and retries. */
     readonly timeoutMs: number;
     readonly signal: AbortSignal | undefined;
-    /** For retryable requests: how long to wait for one peer before trying another. Default: 2 s for reads, otherwise no limit. */
+    /** For retryable requests: how long to wait without progress before trying another peer. Default: 2 s for reads, otherwise no limit. */
     readonly attemptMs?: number;
     /** For transactional reads. If a follower cannot serve the read, it goes to the leader. Default `leader`. */
     readonly readFrom?: ReadSource | undefined;

@@ -26,6 +26,8 @@ const clock = { nowMs: 1_000 }
 const env = {
   clock: { monotonicMs: () => clock.nowMs, wallMs: () => Date.now() }, log: () => {},
   defer: (run: () => void) => { setImmediate(run) },
+  // Time passes only when a test moves the clock.
+  setTimer: () => ({ cancel: () => {} }),
 } as unknown as Env
 
 /** A door behind which every key has a value, and one a long one. */
