@@ -83,7 +83,8 @@ export class BatchWriter {
   }
 
   #grow(bytes: number): void {
-    const larger = new Uint8Array(Math.max(bytes, this.#buffer.length * 2))
+    // Small records usually follow a large one, and must not cause a second copy of it.
+    const larger = new Uint8Array(Math.max(bytes + (bytes >>> 4), this.#buffer.length * 2))
     larger.set(this.#buffer.subarray(0, this.#length))
     this.#buffer = larger
     this.#view = new DataView(larger.buffer)
