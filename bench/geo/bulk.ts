@@ -58,7 +58,6 @@ export async function besideBulk(trial: Trial): Promise<Outcome> {
   const [key, value] = ['z/bulk', randomBytes(valueBytes)]
   const [bulkClient, client] = [await trial.client('a', { timeoutMs }), await trial.client('a')]
   for (const [one, other] of [['a', 'b'], ['a', 'c'], ['b', 'c']] as const) network.shape(one, other, shape)
-  // Raw keys are in another region than the transactional key of the large value.
   let writes = 0
   const write = (): Promise<void> => client.raw.put('small', String(++writes))
   const usualMs = median(await sample(write))
@@ -70,15 +69,15 @@ export async function besideBulk(trial: Trial): Promise<Outcome> {
   const latencies: number[] = []
   let isOver = false
   await Promise.all([
-    bulkClient.transact(txn => { txn.put(key, value) }).then(() => trial.caughtUp(timeoutMs)).finally(() => { isOver = true }),
+    bulkClient.raw.put(key, value).then(() => trial.caughtUp(timeoutMs)).finally(() => { isOver = true }),
     (async (): Promise<void> => { while (!isOver) latencies.push(await timed(write)) })(),
   ])
   const [elections, slowestMs] = [await terms() - termsBefore, Math.max(...latencies)]
-  expectValue(key, await client.snapshot().get(key), value)
+  expectValue(key, await client.raw.get(key), value)
   expectValue('small', await client.raw.get('small'), String(writes))
   return {
-    measured: `${counted(elections, 'election')}; slowest of ${latencies.length} writes ${slowestMs.toFixed(0)} ms, `
-      + `usually ${usualMs.toFixed(0)}`,
+    measured: `${counted(elections, 'election')}; other writes take ${median(latencies).toFixed(0)} ms, the slowest of `
+      + `${latencies.length} ${slowestMs.toFixed(0)} ms; ${usualMs.toFixed(0)} ms before`,
     isMet: elections === 0 && slowestMs <= usualMs + shape.rttMs,
   }
 }

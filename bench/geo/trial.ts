@@ -5,7 +5,7 @@ import { regionFrom } from '../../src/cli/ctl/ctl-scatter.js'
 import { equalBytes, utf8 } from '../../src/common/bytes.js'
 import type { RegionId } from '../../src/common/ids.js'
 import { engineKeyOf } from '../../src/rawkv/codec.js'
-import { peersOn, waitCaughtUp } from '../../src/verify/cluster-access.js'
+import { engineKeyOfText, peersOn, waitCaughtUp } from '../../src/verify/cluster-access.js'
 import { isAlive } from '../../src/verify/process-cluster.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import { farRttMs, shapeTwoCities, threeZones } from '../../src/verify/zones/three-zones.js'
@@ -17,7 +17,7 @@ export const samples = 9
 /** Requests that open connections and fetch routes, and are not measured. */
 export const warmUps = 3
 
-/** Transactional keys below this one are in another region than the keys from it on. */
+/** Keys below this one are in another region than the keys from it on, both raw and transactional ones. */
 const secondRegion = 'z'
 export const engineKeyOfTxn = (key: string): Uint8Array => engineKeyOf(toTxnKey(0, key))
 /** Written before the first row, so that stale reads can find it. */
@@ -86,7 +86,7 @@ export class Trial {
 
   async prepare(): Promise<void> {
     const { admin } = this.cluster
-    for (const key of [oldKey.key.substring(0, 1), secondRegion]) await regionFrom(admin, engineKeyOfTxn(key))
+    for (const key of [engineKeyOfText(secondRegion), engineKeyOfTxn(secondRegion)]) await regionFrom(admin, key)
     await admin.client.transact(txn => { txn.put(oldKey.key, oldKey.value) })
     this.oldKeyAtMs = performance.now()
   }
