@@ -11,6 +11,7 @@ import { PeerPaths } from './peers/peer-paths.js'
 import { RaftTarget, raftCounterNames } from './raft-target.js'
 import type { RaftTargetParts } from './raft-target.js'
 import type { Compression } from './segments/compression.js'
+import { StaggeredEnds } from './segments/staggered-ends.js'
 
 export interface RaftLinksOptions {
   readonly env: Env
@@ -58,7 +59,7 @@ class Links implements RaftLinksHandle {
     const later = (tell: () => void): void => { env.defer(() => { if (!this.#isClosed) tell() }) }
     this.#parts = {
       env, hello: options.hello, secret: options.secret, bearers: options.bearers, addressOf: options.addressOf, counters: this.#counters,
-      paths: options.paths ?? new PeerPaths(), compression: options.compression,
+      paths: options.paths ?? new PeerPaths(), compression: options.compression, ends: new StaggeredEnds(),
       // Shared by all targets, and large enough that a turn's messages to one of them need no allocation.
       writer: new FrameWriter(limits.frameBytesMax, keptBytes),
       onUp: (to, theirs) => { later(() => options.onUp?.(to, theirs)) },

@@ -22,6 +22,7 @@ import { AppendQueues } from './segments/append-queues.js'
 import type { Compression } from './segments/compression.js'
 import { mediumBytesMax, smallBytesMax } from './segments/segment-sender.js'
 import type { SegmentSender } from './segments/segment-sender.js'
+import type { StaggeredEnds } from './segments/staggered-ends.js'
 
 export interface RaftTargetParts {
   readonly env: Env
@@ -34,6 +35,7 @@ export interface RaftTargetParts {
   readonly compression: Compression | undefined
   /** Shared by all targets, for one frame at a time. */
   readonly writer: FrameWriter
+  readonly ends: StaggeredEnds
   readonly onUp: (to: StoreId, theirs: Hello) => void
   readonly onDown: (to: StoreId) => void
   readonly onSuperseded: () => void
@@ -263,6 +265,7 @@ export class RaftTarget implements LinkOwner {
 
   #queuesOn(segments: SegmentSender): AppendQueues {
     return new AppendQueues(segments, {
+      ends: this.#parts.ends,
       encode: envelopes => {
         // A large frame gets a writer of its own, which saves copying megabytes on the event loop.
         const shared = this.#parts.writer

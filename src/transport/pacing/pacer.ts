@@ -10,7 +10,7 @@ const segmentBytesMin = 2 << 10
 
 export interface PacedStream {
   readonly isUrgent: boolean
-  readonly isEmpty: boolean
+  readonly hasSegment: boolean
   /** @returns the bytes sent, before compression */
   sendSegment(bytesMax: number): number
 }
@@ -25,7 +25,7 @@ export class Pacer {
 
   constructor(env: Env) { this.#env = env }
 
-  /** The stream is served from the next `pump` until it is empty. */
+  /** The stream is served from the next `pump` until it has no segment. */
   add(stream: PacedStream): void { this.#ready.add(stream) }
 
   remove(stream: PacedStream): void {
@@ -45,10 +45,10 @@ export class Pacer {
     // A stream that is added again moves to the end, where this loop finds it once more.
     for (const stream of this.#ready) {
       if (leftBytes <= 0) return this.#rest()
-      if (!stream.isEmpty && window.waitMs(stream.isUrgent, nowMs) > 0) continue
-      if (!stream.isEmpty) leftBytes -= stream.sendSegment(bytesMax)
+      if (stream.hasSegment && window.waitMs(stream.isUrgent, nowMs) > 0) continue
+      if (stream.hasSegment) leftBytes -= stream.sendSegment(bytesMax)
       this.#ready.delete(stream)
-      if (!stream.isEmpty) this.#ready.add(stream)
+      if (stream.hasSegment) this.#ready.add(stream)
     }
     if (this.#ready.size === 0 || this.#timer !== undefined) return
     const waitMs = window.waitMs(false, nowMs)

@@ -6,6 +6,7 @@ import { isAppend } from '../../wire/raft-rules.js'
 import { RepeatedAppends } from './repeated-appends.js'
 import { Stream, mediumBytesMax, smallBytesMax, streamFor } from './segment-sender.js'
 import type { QueuedStream, SegmentSender } from './segment-sender.js'
+import type { StaggeredEnds } from './staggered-ends.js'
 
 /** Envelopes share a frame up to this size. */
 const frameBytesSoft = { [Stream.Small]: smallBytesMax, [Stream.Medium]: mediumBytesMax, [Stream.Large]: 0 } as const
@@ -23,6 +24,8 @@ interface Lane {
 }
 
 export interface AppendPorts {
+  /** Shared by the connections to all other stores. */
+  readonly ends: StaggeredEnds
   /** @returns an owned frame; undefined if the envelopes were dropped */
   encode(envelopes: readonly RaftEnvelope[]): Uint8Array | undefined
   /** When the response to an append that is written now will be overdue. */
@@ -86,6 +89,7 @@ export class AppendQueues {
     const lanes: Lane[] = []
     this.#sender.enqueue(stream, {
       frame: () => this.#ports.encode(this.#gather(stream, lanes)) ?? emptyBytes,
+      beforeEnd: (frameBytes, tookMs, nowMs) => this.#ports.ends.waitMs(frameBytes, tookMs, nowMs),
       onWritten: () => { for (const lane of lanes) this.#advance(lane) },
     })
   }

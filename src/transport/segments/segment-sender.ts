@@ -1,5 +1,5 @@
 import { emptyBytes } from '../../common/bytes.js'
-import type { Env } from '../../common/env.js'
+import type { Env, Timer } from '../../common/env.js'
 import { FrameWriter } from '../../wire/frame-writer.js'
 import { SegmentFlag, encodeSegment, segmentBytesMax } from '../../wire/segments.js'
 import type { PacedStream, Pacer } from '../pacing/pacer.js'
@@ -25,6 +25,8 @@ const backlogMs = 250
 export interface Outgoing {
   /** Called once, when the frame's first byte is due. @returns owned bytes */
   frame(): Uint8Array
+  /** Called once, before the last segments of a frame that has several. @returns how long they should wait, in ms */
+  beforeEnd?(frameBytes: number, tookMs: number, nowMs: number): number
   /** Its last byte has been handed to the socket, so whatever is sent from now on arrives after it. */
   onWritten(): void
 }
@@ -60,7 +62,8 @@ export class SegmentSender {
     this.#parts = parts
     this.#pacer = parts.path.pacer(parts.env)
     const queue = (stream: QueuedStream): StreamQueue =>
-      new StreamQueue(stream === Stream.Small, (bytes, trial, flags) => { this.#write(stream | flags, bytes, trial) })
+      new StreamQueue(stream === Stream.Small, parts.env, this.#pacer,
+        (bytes, trial, flags) => { this.#write(stream | flags, bytes, trial) })
     this.#queues = { [Stream.Small]: queue(Stream.Small), [Stream.Medium]: queue(Stream.Medium), [Stream.Large]: queue(Stream.Large) }
   }
 
@@ -156,10 +159,15 @@ class StreamQueue implements PacedStream {
   #current: Outgoing | undefined
   /** What is left of the current frame. */
   #rest = emptyBytes
+  #frameBytes = 0
+  #begunAtMs = 0
+  /** Set while the end of the current frame waits. */
+  #hold: Timer | undefined
 
-  constructor(readonly isUrgent: boolean, write: Write) { this.#write = write }
+  constructor(readonly isUrgent: boolean, readonly env: Env, readonly pacer: Pacer, write: Write) { this.#write = write }
 
   get isEmpty(): boolean { return this.#waiting.size === 0 }
+  get hasSegment(): boolean { return !this.isEmpty && this.#hold === undefined }
 
   push(outgoing: Outgoing, nowMs: number): void {
     this.busySinceMs = Math.min(this.busySinceMs, nowMs)
@@ -170,6 +178,8 @@ class StreamQueue implements PacedStream {
     if (this.#current === undefined) {
       [this.#current] = this.#waiting
       this.#rest = this.#current!.frame()
+      this.#frameBytes = this.#rest.length
+      if (this.#frameBytes > segmentBytesMax) this.#begunAtMs = this.env.clock.monotonicMs()
     }
     const outgoing = this.#current!
     const part = this.#rest.subarray(0, bytesMax)
@@ -179,8 +189,19 @@ class StreamQueue implements PacedStream {
       // First, so that a stream that is refilled at once stays busy.
       outgoing.onWritten()
       this.#remove(outgoing)
-    }
+    } else if (this.#rest.length <= segmentBytesMax && this.#rest.length + part.length > segmentBytesMax) this.#beforeEnd(outgoing)
     return part.length
+  }
+
+  #beforeEnd(outgoing: Outgoing): void {
+    const nowMs = this.env.clock.monotonicMs()
+    const waitMs = outgoing.beforeEnd?.(this.#frameBytes, nowMs - this.#begunAtMs, nowMs) ?? 0
+    if (waitMs === 0) return
+    this.#hold = this.env.setTimer(waitMs, () => {
+      this.#hold = undefined
+      this.pacer.add(this)
+      this.pacer.pump()
+    })
   }
 
   withdraw(outgoing: Outgoing): void {
@@ -194,7 +215,8 @@ class StreamQueue implements PacedStream {
     this.#waiting.delete(outgoing)
     if (this.isEmpty) this.busySinceMs = Infinity
     if (outgoing !== this.#current) return
-    this.#current = undefined
+    this.#hold?.cancel()
+    this.#current = this.#hold = undefined
     this.#rest = emptyBytes
   }
 }

@@ -84,6 +84,18 @@ cluster.test('at 60 ms and 20 Mbit/s, a put of 6 MB costs the writes of another 
   })
 })
 
+cluster.test('a large entry reaches followers on equal slow links at different times, so that one is free for other regions', async t => {
+  shape({ rttMs: 60, mbitPerSecond: 8 })
+  await cluster.pause(3_000)
+  const arrivals = hosts.slice(1).map(async ({ store }) => {
+    const logBytes = (): number => store!.metrics()['raft_log_live_bytes']!
+    let least = logBytes()
+    return await until(() => logBytes() - (least = Math.min(least, logBytes())) > 1e6)
+  })
+  const [[inB = 0, inC = 0]] = await Promise.all([Promise.all(arrivals), client.raw.put('large', sixMb.subarray(0, 2e6))])
+  t.ok(Math.abs(inB - inC) >= 100 && Math.abs(inB - inC) <= 300, `it arrives after ${Math.round(inB)} and ${Math.round(inC)} ms`)
+})
+
 cluster.test('a commit that takes longer than an attempt and than a proposal\'s timeout is sent once', async t => {
   shape({ rttMs: 60, mbitPerSecond: 1 })
   const value = sixMb.subarray(0, 2e6)
