@@ -98,5 +98,5 @@ function print(results: GeoResults, facts: string, options: BenchOptions, contex
   const wrapped = required.rows.map(cells => cells.map(cell => cell.replace(/(.{1,38})(?: |$)/g, '$1\n').trimEnd()))
   if (wrapped.length > 0) context.print(`${asTable(required.heads, wrapped, left)}\n`)
   if (options.markdown && wrapped.length > 0) context.print(`${markdownTable(required.heads, required.rows, left)}\n`)
-  printSection({ ...trips, heads: trips.rows.length === 0 ? [] : trips.heads, left, notes, figures: results }, facts, options, context)
+  printSection({ ...trips, left, notes, figures: results }, facts, options, context)
 }

@@ -20,12 +20,12 @@ export interface Section {
 
 /** A table for people, and what `--markdown` and `--json` ask for. */
 export function printSection({ heads, rows, left, notes, figures }: Section, facts: string, options: BenchOptions, context: RunContext): void {
-  context.print(asTable(heads, rows, left))
+  if (rows.length > 0) context.print(asTable(heads, rows, left))
   for (const note of notes) context.print(`- ${note}`)
   context.print(facts)
   if (options.markdown) {
     const list = notes.length === 0 ? '' : `\n${notes.map(note => `- ${note}`).join('\n')}\n`
-    context.print(`\n### ${facts}\n\n    ${context.command}\n\n${markdownTable(heads, rows, left)}\n${list}`)
+    context.print(`\n### ${facts}\n\n    ${context.command}\n\n${rows.length === 0 ? '' : markdownTable(heads, rows, left)}\n${list}`)
   }
   if (options.json !== undefined) {
     mkdirSync(resolve(options.json, '..'), { recursive: true })
