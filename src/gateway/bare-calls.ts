@@ -77,7 +77,7 @@ export function bareCommands(commands: UnaryCalls<TikvService>, keys: BareKeys):
 }
 
 /** These commands translate their own keys with `txnCodecOf`. New commands belong here: rewriting by field name is not extended. */
-const takesCodec = (name: string): boolean => name.includes('Coprocessor') || name === 'GetLockWaitInfo'
+const takesCodec = (name: string): boolean => name.includes('Coprocessor') || name === 'GetLockWaitInfo' || name === 'MvccGetByStartTs'
 
 function regionErrorOnly(answer: Message, keys: BareKeys): Message {
   const { regionError, batchResponses } = answer as { regionError?: unknown; batchResponses?: readonly Message[] }

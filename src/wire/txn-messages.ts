@@ -85,8 +85,14 @@ export interface TxnRequests {
   /** Deletes [start, end) of engine keys with all versions, including raw keys. An empty end means the end of the region. */
   KvDeleteRange: InRegion & { readonly start: Uint8Array; readonly end: Uint8Array }
   KvBufferGet: InRegion & { readonly keys: readonly Uint8Array[]; readonly startTs: Ts }
-  /** `latestTs` is not sent: with it, the gateway in the store's process continues at older records. */
-  KvInspect: InRegion & { readonly key: Uint8Array; readonly versionsMax: number; readonly latestTs?: Ts }
+  /**
+   * Only the gateway in the store's process sets the optional fields. With `latestTs` it continues at older records. With `span`, a
+   * range of engine keys, it gets the commit records of all keys in that range instead.
+   */
+  KvInspect: InRegion & {
+    readonly key: Uint8Array; readonly versionsMax: number; readonly latestTs?: Ts
+    readonly span?: { readonly start: Uint8Array; readonly end: Uint8Array }
+  }
   /** Finds the ranges, among the regions that a store leads, that have no lock with a start timestamp at or below `maxTs`. */
   SurveyLocks: { readonly maxTs: Ts }
   /** Between stores: the log index that a replica must have applied to serve these reads. */

@@ -87,6 +87,20 @@ await t.test('MvccGetByKey lists every version of a large row once', async t => 
   t.same(info?.writes.map(({ startTs, shortValue }) => sizeAt.get(startTs) ?? shortValue.length), sizes.toReversed())
 })
 
+await t.test('a flush of 20 MB runs in parts, and again after a lock in its middle is gone', async t => {
+  const mutations = Array.from({ length: 20 }, (_, at) => ({ key: keyOf('f', at), value: Buffer.alloc(1e6, at) }))
+  const [keys, other, startTs] = [mutations.map(({ key }) => key), await timestamp(), await timestamp()]
+  const flush = () => tikv.call('KvFlush', { context, mutations, primaryKey: keys[19], startTs, generation: 1n, lockTtl: 600_000n })
+  await tikv.call('KvPrewrite', { context, startVersion: other, mutations: [{ key: keys[3] }], primaryLock: keys[3], lockTtl: 600_000n })
+  t.match(await flush(), { regionError: undefined, errors: [{ locked: { key: keys[3] } }] })
+  t.equal((await tikv.call('MvccGetByKey', { context, key: keys[19] })).info?.lock?.startTs, startTs, 'the primary is locked first')
+  await tikv.call('KvBatchRollback', { context, startVersion: other, keys: [keys[3]!] })
+  t.match(await flush(), { regionError: undefined, errors: { length: 0 } })
+  await tikv.call('KvCommit', { context, startVersion: startTs, keys, commitVersion: await timestamp() })
+  const { pairs } = await tikv.call('KvBatchGet', { context, keys, version: await timestamp() })
+  t.same(pairs.map(({ value }, at) => mutations[at]!.value.equals(value)), keys.map(() => true))
+})
+
 await t.test('a region splits at more keys than one command of the store takes', { skip: !isLong }, async t => {
   const splitKeys = Array.from({ length: 1_030 }, (_, at) => keyOf('z', at))
   const { regions, regionError } = await tikv.call('SplitRegion', { context, splitKeys })

@@ -40,7 +40,7 @@ const harmless: Readonly<Record<string, string>> = {
   'allows a shortcut that karst does not take': `Context.appliedIndex Context.busyThresholdMs PessimisticLockRequest.isFirstLock
     ResolveLockRequest.isAsync ScatterRegionRequest.skipStoreLimit`,
   'the kind of write decides what a full disk accepts; the rest gets DiskFull': 'Context.diskFullOpt',
-  'the keyspace is the prefix of each key': 'Context.keyspaceName Context.keyspaceId',
+  'the keyspace is the prefix of each key': 'Context.keyspaceName',
   'there are no buckets, as in a TiKV that has them switched off': `Context.bucketsVersion GetRegionRequest.needBuckets
     GetRegionByIDRequest.needBuckets BatchScanRegionsRequest.needBuckets QueryRegionRequest.needBuckets`,
   'ids identify a peer': 'Peer.role Peer.isWitness',

@@ -77,6 +77,22 @@ for (const api of [1, 2] as const) {
       }
     })
 
+    await t.test('MvccGetByStartTs finds the first key of a transaction, behind pages of other versions', async t => {
+      const write = async (names: readonly string[], isCommitted: boolean): Promise<bigint> => {
+        const [startVersion, keys] = [await grpc.timestamp(), names.map(key)]
+        await tikv.call('KvPrewrite', { context, startVersion, mutations: keys.map(one => ({ key: one, value: one })), primaryLock: keys[0] })
+        if (isCommitted) await tikv.call('KvCommit', { context, startVersion, keys, commitVersion: await grpc.timestamp() })
+        return startVersion
+      }
+      await write(Array.from({ length: 1_100 }, (_, at) => `start/a${at}`), true)
+      const [committed, locked] = [await write(['start/c', 'start/b'], true), await write(['start/d'], false)]
+      const find = (startTs: bigint, more = {}) => tikv.call('MvccGetByStartTs', { context: { ...context, ...more }, startTs })
+      t.match(await find(committed), { key: key('start/b'), info: { writes: [{ startTs: committed, shortValue: key('start/b') }] } })
+      t.match(await find(locked), { key: key('start/d'), info: { lock: { startTs: locked, primary: key('start/d') } } })
+      t.match(await find(await grpc.timestamp()), { error: /^$/, key: { length: 0 }, info: undefined })
+      if (api === 2) t.equal((await find(committed, { keyspaceId: 1 })).info, undefined, 'another keyspace')
+    })
+
     if (api === 2) await t.test('a TTL counts from the start of the current second, except for karst\'s own client', async t => {
       t.same([7_000, 7_001, 7_999].map(nowMs => [1, 2 ** 28 - 1].map(ttl => expiryAt(nowMs, roundedDown(ttl)) - ttl)).flat(), Array(6).fill(7))
       t.equal(expiryAt(7_500, roundedDown(2 ** 31 - 1)), 7 + 2 ** 31 - 1)
@@ -191,17 +207,21 @@ for (const api of [1, 2] as const) {
       }
       const codes = new Set<number>()
       const methods = methodsOf('tikvpb.Tikv').filter(({ name }) => !/Split|Destroy/.test(name))
-      for (let round = 0; round < rounds(2, 300); round++) {
-        await Promise.all(methods.map(async ({ path, request }) => {
+      const damage = async (some: typeof methods): Promise<void> => {
+        await Promise.all(some.map(async ({ path, request }) => {
           const bytes = [...request.encode(fields as Sent<unknown>)]
           const noise = [[], [below(256)], [0xff, 0xff, 0xff, 0xff, 0x0f], Array<number>(11).fill(0x80), Array<number>(9_000).fill(0x7b)]
           bytes.splice(below(bytes.length), below(3), ...noise[below(noise.length)]!)
           codes.add((await client.call(path, framed(Buffer.from(bytes)))).code)
         }))
       }
+      // A range delete with a damaged bound can be valid, and delete any key.
+      const deletes = methods.filter(({ name }) => name.endsWith('DeleteRange'))
+      for (let round = 0; round < rounds(2, 300); round++) await damage(methods.filter(method => !deletes.includes(method)))
+      t.same((await tikv.call('KvGet', { context, key: key('d1'), version: await grpc.timestamp() })).value, key('d1'))
+      for (let round = 0; round < rounds(2, 300); round++) await damage(deletes)
       t.same([...codes].sort(), [Status.OK, Status.INVALID_ARGUMENT])
       t.same(faults, [])
-      t.same((await tikv.call('KvGet', { context, key: key('d1'), version: await grpc.timestamp() })).value, key('d1'))
     })
   })
 }

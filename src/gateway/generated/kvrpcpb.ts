@@ -514,6 +514,18 @@ export interface MvccGetByKeyResponse {
   readonly info: MvccInfo | undefined
 }
 
+export interface MvccGetByStartTsRequest {
+  readonly context: Context | undefined
+  readonly startTs: bigint
+}
+
+export interface MvccGetByStartTsResponse {
+  readonly regionError: errorpb.Error | undefined
+  readonly error: string
+  readonly key: Uint8Array
+  readonly info: MvccInfo | undefined
+}
+
 export interface RawGetRequest {
   readonly context: Context | undefined
   readonly key: Uint8Array

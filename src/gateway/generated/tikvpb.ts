@@ -24,6 +24,7 @@ export interface TikvService {
   KvResolveLock: { readonly request: kvrpcpb.ResolveLockRequest; readonly response: kvrpcpb.ResolveLockResponse; readonly kind: 'unary' }
   BroadcastTxnStatus: { readonly request: kvrpcpb.BroadcastTxnStatusRequest; readonly response: kvrpcpb.BroadcastTxnStatusResponse; readonly kind: 'unary' }
   MvccGetByKey: { readonly request: kvrpcpb.MvccGetByKeyRequest; readonly response: kvrpcpb.MvccGetByKeyResponse; readonly kind: 'unary' }
+  MvccGetByStartTs: { readonly request: kvrpcpb.MvccGetByStartTsRequest; readonly response: kvrpcpb.MvccGetByStartTsResponse; readonly kind: 'unary' }
   RawGet: { readonly request: kvrpcpb.RawGetRequest; readonly response: kvrpcpb.RawGetResponse; readonly kind: 'unary' }
   RawBatchGet: { readonly request: kvrpcpb.RawBatchGetRequest; readonly response: kvrpcpb.RawBatchGetResponse; readonly kind: 'unary' }
   RawPut: { readonly request: kvrpcpb.RawPutRequest; readonly response: kvrpcpb.RawPutResponse; readonly kind: 'unary' }
@@ -48,7 +49,6 @@ export interface TikvService {
   KvFlashbackToVersion: { readonly request: UnsupportedRequest; readonly response: UnsupportedResponse; readonly kind: 'unary' }
   RawCoprocessor: { readonly request: UnsupportedRequest; readonly response: UnsupportedResponse; readonly kind: 'unary' }
   KvPrepareFlashbackToVersion: { readonly request: UnsupportedRequest; readonly response: UnsupportedResponse; readonly kind: 'unary' }
-  MvccGetByStartTs: { readonly request: UnsupportedRequest; readonly response: UnsupportedResponse; readonly kind: 'unary' }
 }
 
 export interface BatchCommandsRequest {

@@ -8,7 +8,7 @@ import { decoded, messageOverheadBytes, Status, statusOf } from '../grpc/call.js
 import type { Caller, EncodedHandler, MessageReceiver, MessageStream, UnaryCalls } from '../grpc/call.js'
 import { codecOf, firstFieldOf } from '../grpc/proto-codec.js'
 import { counting } from '../grpc/value-count.js'
-import { largeReads } from './large-reads.js'
+import { largeRequests } from './large-requests.js'
 import type { PointCommands } from './point-commands.js'
 import { inRegionError } from './store-calls.js'
 
@@ -32,7 +32,7 @@ const names = {
 const routes = new Map(Object.entries(names).map(([cmd, name]) => [cmd, `/tikvpb.Tikv/${name}`]))
 
 const requests = counting('tikvpb.BatchedRequest', codecOf<BatchedRequest>('tikvpb.BatchedRequest'))
-const bytesMaxOf = new Map(Object.entries(names).map(([cmd, name]) => [cmd, largeReads[name]?.bytesMax]))
+const bytesMaxOf = new Map(Object.entries(names).map(([cmd, name]) => [cmd, largeRequests[name]?.bytesMax]))
 
 /** The limit on all oversized request messages of a store together. client-go packs up to 128 commands into one, whatever their size. */
 export const batchBytesMax = 128 * (limits.entryBytesMax + (64 << 10))
@@ -121,7 +121,7 @@ class BatchStream implements MessageReceiver {
     const claim = call.claim()
     const caller = { remote: call.remote, arrivedAtMs, bytes: bytes.length, claim, call }
     this.#running++
-    // A large read may run for long, and must not stop the stream's other commands. The store's limit on running requests counts it.
+    // A large request may run for long, and must not stop the stream's other commands. The store's limit on running requests counts it.
     const counted = bytes.length > limits.frameBytesMax ? 0 : bytes.length
     this.#requestBytes += counted
     const done = (response: CommandResponse | undefined): void => {

@@ -11,8 +11,9 @@ import type { Caller, UnaryCalls } from '../grpc/grpc-server.js'
 import { addImportService } from '../import/import-service.js'
 import type { Uploads } from '../import/uploads.js'
 import { withLargeBatches } from './large-batches.js'
-import { largeReads } from './large-reads.js'
+import { largeRequests } from './large-requests.js'
 import { lockWaitCommands } from './lock-waits.js'
+import { mvccCommands } from './mvcc-commands.js'
 import { PointCommands } from './point-commands.js'
 import type { DestroyRange } from './range-deletes.js'
 import { rangeDeletes } from './range-deletes.js'
@@ -51,7 +52,7 @@ export function storeServices(options: StoreGrpcOptions): GrpcServer {
   const commands = bounded(checkedCommands(mapped, calls), running)
   const points = new PointCommands(options, running)
   const server = new GrpcServer(env, { oversizedBytesMax: batchBytesMax * 4 / 3, forwardTo: storeAddresses, tls: options.tls })
-  server.add<TikvService>('tikvpb.Tikv', commands, { BatchCommands: batchCommands(env, commands, points) }, largeReads)
+  server.add<TikvService>('tikvpb.Tikv', commands, { BatchCommands: batchCommands(env, commands, points) }, largeRequests)
   if (options.uploads !== undefined) addImportService(server, calls, options.uploads)
   addUnsupportedServices(server)
   return server
@@ -94,7 +95,7 @@ export function bounded<Commands extends object>(commands: Commands, limit: Runn
 const storeCommands = (calls: StoreCalls, options: StoreGrpcOptions): UnaryCalls<TikvService> => ({
   ...readCommands(calls), ...writeCommands(calls), ...statusCommands(calls), ...rawCommands(calls),
   ...rangeDeletes(calls, options.destroyRange), ...coprocessorCommands(calls, options.coprocessor),
-  ...lockWaitCommands(calls), ...unsupportedCommands,
+  ...lockWaitCommands(calls), ...mvccCommands(calls), ...unsupportedCommands,
   SplitRegion: answered(inRegionError, async ({ context, splitKey, splitKeys }, caller) => {
     const keys = (splitKey.length > 0 ? [splitKey] : splitKeys).map(encodeBytes).sort(compareBytes)
     if (keys.length === 0) refuse('there is no key to split at: set split_keys')

@@ -55,14 +55,23 @@ export function deleteEndOf(start: Uint8Array, end: Uint8Array): Uint8Array {
  * its own, so the request need not be atomic. Without keys `run` is called once.
  * @returns the errors of the first batch that has any
  */
-export async function inBatches(
-  keys: readonly Uint8Array[], run: (keys: readonly Uint8Array[]) => Promise<{ readonly errors: readonly KeyError[] }>,
+export const inBatches = (keys: readonly Uint8Array[], run: RunBatch<Uint8Array>): Promise<readonly KeyError[]> =>
+  inSizedBatches(keys, key => key.length, run)
+
+type RunBatch<Item> = (items: readonly Item[]) => Promise<{ readonly errors: readonly KeyError[] }>
+
+/** An item that is larger than a batch runs alone. */
+export async function inSizedBatches<Item>(
+  items: readonly Item[], bytesOf: (item: Item) => number, run: RunBatch<Item>,
 ): Promise<readonly KeyError[]> {
   for (let from = 0; ;) {
     let [to, bytes] = [from, 0]
-    while (to < keys.length && to - from < limits.batchKeysMax && bytes < batchBytesMax) bytes += keys[to++]!.length
-    const { errors } = await run(keys.slice(from, to))
-    if (errors.length > 0 || to === keys.length) return errors
+    for (; to < items.length && to - from < limits.batchKeysMax; to++) {
+      bytes += bytesOf(items[to]!)
+      if (bytes > batchBytesMax && to > from) break
+    }
+    const { errors } = await run(items.slice(from, to))
+    if (errors.length > 0 || to === items.length) return errors
     from = to
   }
 }

@@ -1,25 +1,17 @@
 import type { Ts } from '../../common/ids.js'
-import { encodeBytes } from '../../common/memcomparable.js'
-import { PackedRows } from '../../common/rows.js'
-import type { Row } from '../../common/rows.js'
-import { laterTs, readTs, tsMax, tsZero } from '../../common/ts-codec.js'
-import type { LastChange } from '../../mvcc/last-change.js'
-import { decodeLock, lockInfo } from '../../mvcc/lock.js'
-import { decodeWrite, WriteType } from '../../mvcc/write.js'
-import type { RequestContext } from '../../wire/messages.js'
-import { Action, Op } from '../generated/kvrpcpb.js'
+import { Action } from '../generated/kvrpcpb.js'
 import type * as kvrpcpb from '../generated/kvrpcpb.js'
 import type { TikvService } from '../generated/tikvpb.js'
 import type { Caller, UnaryCalls } from '../grpc/grpc-server.js'
 import { keyErrorOut, lockOut } from './key-errors.js'
 import type { Sent } from '../grpc/proto-codec.js'
 import { refuse } from './region-errors.js'
-import { answered, checkAnswerBytes, inKeyError, inText } from './store-calls.js'
+import { answered, inKeyError } from './store-calls.js'
 import type { StoreCalls } from './store-calls.js'
 import { checkTxnKeys, inBatches, readTsOf } from './txn-keys.js'
 
 type Status = Pick<UnaryCalls<TikvService>,
-  'KvTxnHeartBeat' | 'KvCheckTxnStatus' | 'KvCheckSecondaryLocks' | 'KvResolveLock' | 'BroadcastTxnStatus' | 'MvccGetByKey'>
+  'KvTxnHeartBeat' | 'KvCheckTxnStatus' | 'KvCheckSecondaryLocks' | 'KvResolveLock' | 'BroadcastTxnStatus'>
 
 /** The commands that extend a transaction's TTL, check its status and resolve its locks. */
 export const statusCommands = (calls: StoreCalls): Status => ({
@@ -49,7 +41,6 @@ export const statusCommands = (calls: StoreCalls): Status => ({
   }),
   /** A hint for caches that karst does not have. */
   BroadcastTxnStatus: () => Promise.resolve({}),
-  MvccGetByKey: answered(inText, (request, caller) => inspect(calls, request, caller)),
 })
 
 async function checkTxnStatus(
@@ -63,63 +54,4 @@ async function checkTxnStatus(
   }, caller)
   if (error !== undefined) return { error: keyErrorOut(error) }
   return { lockTtl, commitVersion: commitTs, action: Action[action], lockInfo: lock && lockOut(lock) }
-}
-
-/** Of one page. */
-const versionsMax = 1_024
-const writeTypes = new Map<number, number>([
-  [WriteType.Put, Op.Put], [WriteType.Delete, Op.Del], [WriteType.Lock, Op.Lock], [WriteType.Rollback, Op.Rollback],
-])
-
-const lastChangeOut = ({ ts, versions }: LastChange): Pick<kvrpcpb.MvccLock, 'lastChangeTs' | 'versionsToLastChange'> =>
-  ({ lastChangeTs: ts, versionsToLastChange: BigInt(versions) })
-
-interface Records { readonly lock: Uint8Array | undefined; readonly writes: readonly Row[]; readonly values: readonly Row[] }
-
-/** A page ends at another timestamp in each column family, so both are kept only down to the later one. */
-async function recordsOf(calls: StoreCalls, context: RequestContext, key: Uint8Array, caller: Caller): Promise<Records> {
-  const tsAt = encodeBytes(key).length
-  const [writes, values]: [Row[], Row[]] = [[], []]
-  let lock: Uint8Array | undefined
-  for (let [latestTs, bytes] = [tsMax, 0]; ;) {
-    calls.checkTime(context, caller)
-    const page = await calls.ask('KvInspect', { context, key, versionsMax, latestTs }, caller)
-    if (latestTs === tsMax) lock = page.lock
-    const families = [page.writes.unpack(), page.values.unpack()] as const
-    const lastTimes = families.flatMap(rows => rows.slice(-1).map(row => readTs(row.key, tsAt)))
-    const oldestTs = page.more ? lastTimes.reduce(laterTs, tsZero) : tsZero
-    for (const [at, list] of [writes, values].entries()) {
-      // Copies, so that the rest of the page is freed.
-      const kept = PackedRows.of(families[at]!.filter(row => readTs(row.key, tsAt) >= oldestTs))
-      list.push(...kept.unpack())
-      bytes += kept.bytes.length
-    }
-    checkAnswerBytes(bytes, caller, writes.length + values.length)
-    if (oldestTs === tsZero) return { lock, writes, values }
-    latestTs = oldestTs - 1n as Ts
-  }
-}
-
-async function inspect(
-  calls: StoreCalls, { context, key }: kvrpcpb.MvccGetByKeyRequest, caller: Caller,
-): Promise<Sent<kvrpcpb.MvccGetByKeyResponse>> {
-  checkTxnKeys(context, [key])
-  const found = await recordsOf(calls, calls.contextOf(context), key, caller)
-  const tsAt = encodeBytes(key).length
-  const lock = found.lock && decodeLock(found.lock)
-  return {
-    info: {
-      lock: lock && {
-        ...lock, type: lockOut(lockInfo(key, lock)).lockType, ...lastChangeOut(lock.lastChange),
-      },
-      writes: found.writes.map(({ key: record, value }) => {
-        const { type, startTs, shortValue, hasOverlappedRollback, gcFence, lastChange } = decodeWrite(value)
-        return {
-          type: writeTypes.get(type), startTs, commitTs: readTs(record, tsAt), shortValue, hasOverlappedRollback,
-          hasGcFence: gcFence !== undefined, gcFence, ...lastChangeOut(lastChange),
-        }
-      }),
-      values: found.values.map(({ key: record, value }) => ({ startTs: readTs(record, tsAt), value })),
-    },
-  }
 }

@@ -1,3 +1,4 @@
+import { equalBytes } from '../../common/bytes.js'
 import type { Ts } from '../../common/ids.js'
 import { KeyCodec } from '../../common/key-codec.js'
 import type { Assertion } from '../../common/key-error.js'
@@ -14,7 +15,7 @@ import { refuse } from './region-errors.js'
 import { knownValue } from './request-checks.js'
 import { answered, inKeyError, inKeyErrors } from './store-calls.js'
 import type { StoreCalls } from './store-calls.js'
-import { checkTxnKeys, inBatches } from './txn-keys.js'
+import { checkTxnKeys, inBatches, inSizedBatches } from './txn-keys.js'
 
 type Writes = Pick<UnaryCalls<TikvService>,
   'KvPrewrite' | 'KvFlush' | 'KvCommit' | 'KvBatchRollback' | 'KvCleanup' | 'KvPessimisticLock' | 'KVPessimisticRollback'>
@@ -64,6 +65,26 @@ async function prewrite(calls: StoreCalls, request: kvrpcpb.PrewriteRequest, cal
   return { errors: errors.map(keyErrorOut), minCommitTs, onePcCommitTs }
 }
 
+/**
+ * Runs in batches, the primary's first. After an error the client sends the whole flush again, and keys that already have its
+ * generation are skipped.
+ */
+async function flush(calls: StoreCalls, request: kvrpcpb.FlushRequest, caller: Caller): Promise<Sent<kvrpcpb.FlushResponse>> {
+  const { context, primaryKey: primary, generation, lockTtl } = request
+  checkTxnKeys(context, [primary, ...keysOf(request.mutations)])
+  const all = [...mutationsOf(request.mutations, noChecks)]
+  const primaryAt = all.findIndex(({ key }) => equalBytes(key, primary))
+  if (primaryAt > 0) all.unshift(...all.splice(primaryAt, 1))
+  const rest = {
+    context: calls.contextOf(context), primary, startTs: request.startTs as Ts, generation, lockTtl, txnSource: context?.txnSource ?? 0n,
+    assertionLevel: knownValue('assertion_level', assertionLevels, request.assertionLevel),
+  }
+  // Each lock also holds the primary key.
+  const errors = await inSizedBatches(all, ({ key, value }) => key.length + primary.length + (value?.length ?? 0),
+    mutations => calls.ask('KvFlush', { ...rest, mutations }, caller))
+  return { errors: errors.map(keyErrorOut) }
+}
+
 /** Lock waits are cut short, so that the client can check the lock's status between them. */
 const waitMsMax = 1_000
 const waitMsOf = (asked: bigint): number => asked < 0n ? 0 : asked === 0n || asked > waitMsMax ? waitMsMax : Number(asked)
@@ -107,15 +128,7 @@ async function lock(
 
 export const writeCommands = (calls: StoreCalls): Writes => ({
   KvPrewrite: answered(inKeyErrors, (request, caller) => prewrite(calls, request, caller)),
-  KvFlush: answered(inKeyErrors, async ({ context, mutations, primaryKey, startTs, generation, lockTtl, assertionLevel }, caller) => {
-    checkTxnKeys(context, [primaryKey, ...keysOf(mutations)])
-    const { errors } = await calls.ask('KvFlush', {
-      context: calls.contextOf(context), mutations: mutationsOf(mutations, noChecks), primary: primaryKey, startTs: startTs as Ts,
-      generation, lockTtl, assertionLevel: knownValue('assertion_level', assertionLevels, assertionLevel),
-      txnSource: context?.txnSource ?? 0n,
-    }, caller)
-    return { errors: errors.map(keyErrorOut) }
-  }),
+  KvFlush: answered(inKeyErrors, (request, caller) => flush(calls, request, caller)),
   KvCommit: answered(inKeyError, async ({ context, keys, startVersion, commitVersion }, caller) => {
     checkTxnKeys(context, keys)
     const request = { context: calls.contextOf(context), keys, startTs: startVersion as Ts, commitTs: commitVersion as Ts }

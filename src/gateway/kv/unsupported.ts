@@ -15,7 +15,6 @@ const advice = {
   KvPrepareFlashbackToVersion: 'karst has no flashback; read old data at an earlier timestamp',
   KvFlashbackToVersion: 'karst has no flashback; read old data at an earlier timestamp',
   RawCoprocessor: 'karst has no coprocessor plugins',
-  MvccGetByStartTs: 'use MvccGetByKey',
 } as const
 
 export const unsupportedCommands = Object.fromEntries(Object.entries(advice).map(([name, text]) =>

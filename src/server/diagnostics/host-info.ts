@@ -14,6 +14,8 @@ type Counters = ReadonlyMap<string, readonly number[]>
 const sampleMs = 1_000
 /** A host with many containers has some hundred kernel parameters for each of their network devices. */
 const parametersMax = 10_000
+/** One at a time, a busy store would miss TiDB's limit of 10 s. Many more would delay the other users of the thread pool. */
+const parametersAtOnce = 32
 
 const item = (tp: string, name: string, pairs: Pairs): ServerInfoItem =>
   ({ tp, name, pairs: pairs.map(([key, value]) => ({ key, value: String(value) })) })
@@ -88,19 +90,22 @@ export async function loadInfo(): Promise<ServerInfoItem[]> {
   ]
 }
 
-/** The kernel's parameters, one file at a time, so that other users of the thread pool do not wait. */
+/** The kernel's parameters. */
 export async function systemInfo(): Promise<ServerInfoItem[]> {
-  const pairs: [string, string][] = []
-  const visit = async (names: readonly string[]): Promise<void> => {
-    for (const entry of await readdir(join('/proc/sys', ...names), { withFileTypes: true }).catch(() => [])) {
-      const path = [...names, entry.name]
+  const paths: string[] = []
+  const visit = async (folder: string): Promise<void> => {
+    for (const entry of await readdir(join('/proc/sys', folder), { withFileTypes: true }).catch(() => [])) {
       // Reading stat_refresh has an effect, and binfmt_misc can be an automount.
-      if (pairs.length >= parametersMax || /^(stat_refresh|binfmt_misc)$|secret|_key$/.test(entry.name)) continue
-      if (entry.isDirectory()) await visit(path)
-      const value = entry.isFile() ? (await textOf(join('/proc/sys', ...path))).trim() : ''
-      if (value !== '') pairs.push([path.join('.'), value])
+      if (paths.length >= parametersMax || /^(stat_refresh|binfmt_misc)$|secret|_key$/.test(entry.name)) continue
+      if (entry.isDirectory()) await visit(join(folder, entry.name))
+      else if (entry.isFile()) paths.push(join(folder, entry.name))
     }
   }
-  for (const top of ['fs', 'kernel', 'vm', 'net']) await visit([top])
-  return [item('system', 'sysctl', pairs)]
+  for (const top of ['fs', 'kernel', 'vm', 'net']) await visit(top)
+  const pairs: (readonly [string, string])[] = []
+  for (let at = 0; at < paths.length; at += parametersAtOnce) {
+    pairs.push(...await Promise.all(paths.slice(at, at + parametersAtOnce)
+      .map(async path => [path.replaceAll('/', '.'), (await textOf(join('/proc/sys', path))).trim()] as const)))
+  }
+  return [item('system', 'sysctl', pairs.filter(([, value]) => value !== ''))]
 }

@@ -16,6 +16,7 @@ import { storeHtml } from './store-html.js'
 import type { NodeMetrics } from '../metrics/metrics.js'
 import type { NodeState, ReadyCheck, StatusPage, StatusPages, StatusRequest } from './status-http.js'
 import { karstVersion } from '../version.js'
+import { cacheBytesOf } from '../store/cache-size.js'
 
 /** The data behind a store's status pages. */
 export interface StoreFace {
@@ -38,6 +39,7 @@ export interface StoreFace {
 
 /** PD counts as unreachable after this many heartbeat intervals without a response. */
 const beatsMissedMax = 4
+const cacheKey = 'storage.block-cache.capacity'
 const regionsShownMax = 1_000
 
 export function storePages(face: StoreFace, metrics: NodeMetrics, standardView = (): KeyView => '1'): StatusPages {
@@ -51,7 +53,9 @@ export function storePages(face: StoreFace, metrics: NodeMetrics, standardView =
       const flat = Object.fromEntries(Object.entries(face.config?.all() ?? {}).filter(([key]) => !(isTidb && perNodeKeys.has(key))))
       // TiKV's clients read the nested keys to choose their API version, and they use the standard port. TiDB merges both shapes.
       const view = standardView()
-      const page = withSections({ ...flat, 'storage.api-version': view === '2' ? 2 : 1, 'storage.enable-ttl': view !== '1' })
+      // TiDB parses neither an automatic size nor the unit B.
+      const cache = face.config && { [cacheKey]: `${Math.round(cacheBytesOf(face.config.values.number(cacheKey)) / 2 ** 20)}MiB` }
+      const page = withSections({ ...flat, ...cache, 'storage.api-version': view === '2' ? 2 : 1, 'storage.enable-ttl': view !== '1' })
       return isTidb ? page : { ...page, ...flat }
     },
     page: request => request.method === 'GET' ? storePage(face, request.path, request.query)

@@ -196,6 +196,7 @@ export class TxnReads {
 
   /** Returns a key's records undecoded. The client decodes them. */
   inspect({ context, key, ...asked }: Requests['KvInspect'], respond: Respond<'KvInspect'>): void {
+    if (asked.span !== undefined) return this.#commitRecords(context, asked.span, respond)
     const refusal = checkKeys([key])
     if (refusal !== undefined) return respond(err(refusal))
     const engineKey = encodeBytes(key)
@@ -210,6 +211,16 @@ export class TxnReads {
         const [writes, values] = [source.scan({ cf: Cf.Write, ...range }), source.scan({ cf: Cf.Default, ...range })]
         const lock = source.get(Cf.Lock, engineKey) ?? (unwritten && encodeLock(unwritten.lock))
         return { lock, writes: writes.packed, values: values.packed, more: writes.more || values.more }
+      }, respond)
+    })
+  }
+
+  #commitRecords(context: RequestContext, span: NonNullable<Requests['KvInspect']['span']>, respond: Respond<'KvInspect'>): void {
+    this.#store.read(context, wholeRegion, viewed => {
+      if (!viewed.ok) return respond(viewed)
+      readRecords(viewed.value, true, source => {
+        const { packed, more } = source.scan({ cf: Cf.Write, ...span, rowsMax: versionsMax, bytesMax: scanBytesMax })
+        return { lock: undefined, writes: packed, values: noRows, more }
       }, respond)
     })
   }

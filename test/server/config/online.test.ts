@@ -102,7 +102,8 @@ t.test('on a cluster', async t => {
   await cluster.killStore(0)
   await cluster.startStore(0)
   t.match(await page(store.statusAddress), { [qps]: 4_321, split: { 'qps-threshold': 4_321 }, coprocessor: { 'region-split-keys': 100 } })
-  t.match(await page(store.statusAddress, { 'pd-allow-follower-handle': 'true' }), { [qps]: 4_321, 'server.standard-grpc-addr': undefined })
+  t.match(await page(store.statusAddress, { 'pd-allow-follower-handle': 'true' }),
+    { [qps]: 4_321, 'server.standard-grpc-addr': undefined, 'storage.block-cache.capacity': /^[1-9]\d*MiB$/ })
 
   t.match(await post(cluster.pdStatusAddresses[0]!, { 'gc.life-time': '2h' }), /^200/)
   t.match(await post(cluster.pdStatusAddresses[0]!, { 'tick-interval': '1s' }), /^400 .*restart/)

@@ -18,13 +18,14 @@ async function quiet(sql: Sql, query: string): Promise<Row[]> {
 
 const valuesOf = async (sql: Sql, type: string, key: string): Promise<unknown[]> =>
   (await quiet(sql, `show config where type = '${type}' and name = '${key}'`)).map(row => row[3])
-const lastDay = 'time > now() - interval 1 day and time < now() + interval 1 day'
+/** TiDB takes the bounds of a log search only from literals. */
+const anyTime = 'time > "2020-01-01 00:00:00" and time < "2100-01-01 00:00:00"'
 const everyNode = [['pd', '1'], ['tikv', '3']]
 
 const cases: Record<string, (setting: Setting) => Promise<void>> = {
   'INSPECTION_RESULT finds nothing on PD and the stores': async ({ sql }) => {
     assert.deepEqual(await rows(sql, 'select * from information_schema.inspection_result where type != "tidb"'), [])
-    assert.deepEqual((await warningsOf(sql)).filter(text => !/prometheus address is not set/.test(text)), [])
+    assert.deepEqual((await warningsOf(sql)).filter(text => !/prometheus address is not set/i.test(text)), [])
   },
   'SET CONFIG changes every store, and outlives a restart': async ({ sql, cluster }) => {
     await quiet(sql, 'set config tikv `split.qps-threshold` = 4321')
@@ -57,7 +58,7 @@ const cases: Record<string, (setting: Setting) => Promise<void>> = {
   'CLUSTER_LOAD, CLUSTER_HARDWARE, CLUSTER_SYSTEMINFO and CLUSTER_LOG': async ({ sql }) => {
     const conditions = {
       load: 'name = "load1"', hardware: 'name = "cpu-logical-cores"', systeminfo: 'name = "kernel.ostype"',
-      log: `${lastDay} and level = 'info' and message like '%.ready %'`,
+      log: `${anyTime} and level = 'info' and message like '%.ready %'`,
     }
     for (const [table, condition] of Object.entries(conditions)) {
       assert.deepEqual(await quiet(sql, `select type, count(distinct instance) from information_schema.cluster_${table}
@@ -79,7 +80,8 @@ const cases: Record<string, (setting: Setting) => Promise<void>> = {
     const needsMore = /^(cluster_log|tidb_hot_regions_history|inspection_(result|summary)|metrics_summary.*|tiflash_(tables|segments|indexes))$/
     const failures: string[] = []
     for (const [name] of await rows(sql, 'select lower(table_name) from information_schema.tables where table_schema = "INFORMATION_SCHEMA"')) {
-      if (!needsMore.test(name!)) await quiet(sql, `select * from information_schema.${name}`).catch((error: unknown) => failures.push(String(error)))
+      const query = `select * from information_schema.${name}${name === 'table_storage_stats' ? ' where table_schema = "test"' : ''}`
+      if (!needsMore.test(name!)) await quiet(sql, query).catch((error: unknown) => failures.push(`${name}: ${String(error)}`))
     }
     assert.deepEqual(failures, [])
   },
