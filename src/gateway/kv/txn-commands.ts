@@ -56,8 +56,9 @@ export class TxnCommands {
       const parsed = TxnRequest.parse(bytes, this.#ports.storedKey)
       if (parsed === undefined || !this.#ports.isForThisStore(parsed)) return undefined
       if (parsed.command === TxnCommand.Prewrite) return { name: 'KvPrewrite', request: parsed.prewrite(), encode: prewritten }
+      // The API version is checked along with the keys.
+      if (parsed.command !== TxnCommand.PessimisticLock && parsed.keys.length === 0) return undefined
       if (parsed.command === TxnCommand.BatchRollback) {
-        if (parsed.keys.length === 0) return undefined
         return { name: 'KvBatchRollback', request: parsed.rollback(), encode: (_, ns) => rolledBack(ns) }
       }
       if (parsed.command === TxnCommand.Commit) {
@@ -71,7 +72,7 @@ export class TxnCommands {
       const request = parsed.batchGet()
       const encode: Encode<'KvGet'> = (value, ns) => value.keysRead < request.keys.length || claim?.reach(value.rows.bytes.length) === false
         ? undefined : batchRead(value, request.keys, parsed.keys, ns)
-      return request.keys.length === 0 ? undefined : { name: 'KvGet', request, encode }
+      return { name: 'KvGet', request, encode }
     } catch {
       return undefined
     }
