@@ -1,7 +1,7 @@
 #!/usr/bin/env node
 // Runs the built test files (dist/test/**/*.test.js) with plain node, in groups that share a process, and reads their TAP.
 // tap is used as a library: its own runner costs ten times as much a file.
-//   npm test                      everything
+//   npm test                      everything but *.long.test.js
 //   npm test -- store/split       files whose path contains the text
 //   npm test -- raft --rewrite    other flags reach the test file
 //   npm test -- --alone           each file in a process of its own
@@ -15,13 +15,19 @@ import { Parser } from 'tap-parser'
 import { groupTests } from './testing/groups.mjs'
 
 const root = join(dirname(fileURLToPath(import.meta.url)), '..')
+const isLong = process.env.KARST_TEST_LONG === '1'
 /** For what hangs. A machine that does much else may need ten times what an idle one does. */
-const fileMsMax = process.env.KARST_TEST_LONG === '1' ? 3_600_000 : 1_200_000
+const fileMsMax = isLong ? 3_600_000 : 1_200_000
 const words = process.argv.slice(2).filter(text => !text.startsWith('--'))
 const flags = process.argv.slice(2).filter(text => text.startsWith('--'))
 
 // Node parses these certificates at every start, for 80 ms. The tests start thousands of processes, and connect only to loopback.
 const inherited = { KARST_FAST_START: '1', ...process.env, NODE_EXTRA_CA_CERTS: undefined }
+
+// Most test code runs too briefly to repay deep inlining, and each cluster that a test drops would take optimized code with it.
+const nodeFlags = ['--enable-source-maps', '--max-semi-space-size=32', '--min-semi-space-size=16', '--initial-old-space-size=512',
+  '--retain-maps-for-n-gc=1000', '--no-flush-bytecode', '--no-allocation-site-pretenuring', '--no-parallel-scavenge',
+  '--max-inlined-bytecode-size=100', '--max-inlined-bytecode-size-cumulative=120', '--no-turbo-loop-peeling']
 
 function testFiles(folder) {
   return readdirSync(folder, { withFileTypes: true }).flatMap(entry => {
@@ -60,8 +66,7 @@ function runGroup(group, report) {
     const parser = new Parser()
     count(parser, totals, [])
     const temporary = mkdtempSync(join(tmpdir(), 'karst-test-'))
-    const child = spawn(process.execPath, ['--enable-source-maps', '--max-semi-space-size=32', '--min-semi-space-size=16',
-      join(root, 'dist/test/run-together.js'), ...group, ...flags],
+    const child = spawn(process.execPath, [...nodeFlags, join(root, 'dist/test/run-together.js'), ...group, ...flags],
     { cwd: root, env: { ...inherited, TMPDIR: temporary, HOME: temporary, TAP_TIMEOUT: String(fileMsMax / 1_000) }, stdio: ['ignore', 'pipe', 'pipe'] })
     const timer = setTimeout(() => child.kill('SIGKILL'), fileMsMax)
     let hasFailed = false
@@ -93,7 +98,8 @@ function runGroup(group, report) {
 }
 
 const all = testFiles(join(root, 'dist/test')).sort()
-const files = all.filter(file => words.length === 0 || words.some(word => relative(join(root, 'dist'), file).includes(word)))
+const files = all.filter(file => words.length > 0 ? words.some(word => relative(join(root, 'dist'), file).includes(word))
+  : isLong || !file.endsWith('.long.test.js'))
 if (files.length === 0) {
   console.error(`no test file matches ${words.join(' ')}`)
   process.exit(1)

@@ -12,6 +12,7 @@ import { readH2load } from '../../bench/systems/etcd-system.js'
 import type { Measurement, Summary } from '../../bench/harness/report.js'
 import { missingForEtcd } from '../../bench/harness/tools.js'
 import { patientElections } from '../cli/kit.js'
+import { rounds } from '../long.js'
 
 const program = fileURLToPath(new URL('../../../bin/karst.mjs', import.meta.url))
 const secondsMax = 500
@@ -56,7 +57,7 @@ t.test('timing is turned off and on by reloads; PD takes modelled stores', { tim
   t.teardown(() => { rmSync(dir, { recursive: true, force: true }) })
   const small = ['--in-flight', '4', '--client', 'typescript', '--rounds', '2', '--seconds', '0.2', '--warm-up', '0', '--records', '100']
   t.match(await karst('bench', 'put', '--vs', 'untimed', ...small, '--dir', dir), { code: 0, said: /put +4 +karst .*\nput +4 +untimed / })
-  t.match(await karst('bench', 'pd', '--regions', '10000', '--dir', dir), { code: 0, said: /to scheduling +\d+/ })
+  t.match(await karst('bench', 'pd', '--regions', String(rounds(1_000, 10_000)), '--dir', dir), { code: 0, said: /to scheduling +\d+/ })
 })
 
 t.test('the first success counts, however many attempts hang or fail', async t => {

@@ -1,17 +1,40 @@
 import { spawn } from 'node:child_process'
-import { programPath as program } from '#package'
+import { homedir } from 'node:os'
+import { packageRoot, programPath as program } from '#package'
 import { sleep } from '../../src/verify/waiting.js'
+import { isLong } from '../long.js'
+import { CliSession } from './cli-session.js'
+import type { Run } from './cli-session.js'
 
 export { folder, serve } from '../../bench/harness/cli-service.js'
 export type { Owner, Service } from '../../bench/harness/cli-service.js'
 export { program }
+export type { Run }
 
 const runMsMax = 120_000
 
-export interface Run { readonly code: number | null; readonly out: string; readonly err: string }
+interface RunOptions { readonly cwd?: string; readonly env?: NodeJS.ProcessEnv }
 
-/** Runs one command to its end. */
-export function karst(args: readonly string[], options: { readonly cwd?: string; readonly env?: NodeJS.ProcessEnv } = {}): Promise<Run> {
+const idleSessions: CliSession[] = []
+
+/**
+ * Runs one command to its end. `kv` and `ctl` reuse a process, except under `npm run test:long`. A command gets its own if it has options,
+ * or a time limit of less than 10 s, which may end its process.
+ */
+export async function karst(args: readonly string[], options?: RunOptions): Promise<Run> {
+  const timeout = args.includes('--timeout') ? args[args.indexOf('--timeout') + 1] : undefined
+  const canShare = ['kv', 'ctl'].includes(args[0] ?? '') && options === undefined && /^\d{2,}s$/.test(timeout ?? '10s')
+  if (isLong || !canShare) return await karstProcess(args, options)
+  const session = idleSessions.pop() ?? new CliSession(packageRoot, homedir(), 'bundle/main.js')
+  const run = await session.run(args)
+  // A failed command leaves a timer that ends its process at the time limit.
+  if (run.code !== 0 && timeout !== undefined) await session.close()
+  else idleSessions.push(session)
+  return run
+}
+
+/** Runs one command in a process of its own. */
+export function karstProcess(args: readonly string[], options: RunOptions = {}): Promise<Run> {
   const child = spawn(process.execPath, [program, ...args], { stdio: ['ignore', 'pipe', 'pipe'], ...options })
   const timer = setTimeout(() => child.kill('SIGKILL'), runMsMax)
   const text = { out: '', err: '' }

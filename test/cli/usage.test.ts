@@ -1,19 +1,9 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { packageRoot } from '#package'
-import { CliSession } from '../releases/cli-session.js'
 import { folder, karst } from './kit.js'
-import type { Run } from './kit.js'
 
 interface Case { readonly args: readonly string[]; readonly code: number; readonly says: RegExp }
-
-const session = new CliSession(packageRoot, folder(t))
-t.teardown(() => session.close())
-
-/** Client commands that fail on their arguments share one process. */
-const runCase = (args: readonly string[], code: number): Promise<Run> =>
-  code === 2 && ['kv', 'ctl'].includes(args[0] ?? '') ? session.run(args) : karst(args)
 
 async function all(cases: readonly Case[], check: (one: Case) => Promise<void>): Promise<void> {
   for (const one of cases) await check(one)
@@ -63,7 +53,7 @@ const wrong: readonly Case[] = [
 
 t.test('wrong usage: exit code 2 (1 when the world is wrong), one line that says what is right', async t => {
   await all(wrong, async ({ args, code, says }) => {
-    const run = await runCase(args, code)
+    const run = await karst(args)
     const name = `karst ${args.join(' ')}`
     t.equal(run.code, code, name)
     t.match(run.err, says, name)
@@ -75,7 +65,7 @@ t.test('wrong usage: exit code 2 (1 when the world is wrong), one line that says
 t.test('with --json the same is one JSON object on standard output', async t => {
   const some = wrong.filter(({ args }) => ['kv', 'ctl', 'store', 'pd', 'playground'].includes(args[0] ?? '')).filter((_one, at) => at % 3 === 0)
   await all(some, async ({ args, code }) => {
-    const run = await runCase([...args, '--json'], code)
+    const run = await karst([...args, '--json'])
     const name = `karst ${args.join(' ')} --json`
     t.equal(run.code, code, name)
     const answer = JSON.parse(run.out) as { error: { code: string; message: string } }

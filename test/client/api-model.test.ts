@@ -19,7 +19,7 @@ import { Snapshot } from '../../src/client/txn/snapshot.js'
 import { Transaction } from '../../src/client/txn/transaction.js'
 import { Watch } from '../../src/client/txn/watch.js'
 import { fc } from '../fast-check.js'
-import { rounds } from '../long.js'
+import { isLong, rounds } from '../long.js'
 import { seed } from '../seed.js'
 import { programs } from './model/programs.js'
 import { runProgram } from './model/run-program.js'
@@ -39,7 +39,7 @@ void t.test('random programs agree with the model', async t => {
   t.equal(await failureOf(rounds(2, 200), seed), undefined)
 })
 
-void t.test('the programs use every public method, and see every common outcome', async t => {
+void t.test('the programs use every public method, and see every common outcome', { skip: !isLong }, async t => {
   const members = [KarstClient, RawClient, RawScan, Transaction, LargeTransaction, Snapshot, TxnScan, Watch].flatMap(({ name, prototype }) =>
     Reflect.ownKeys(prototype).filter(member => member !== 'constructor').map(member => `${name}.${String(member)}`))
   const outcomes = ['committed and resolved', 'retried', 'Aborted', 'Closed', 'KeyExists', 'Timeout', 'TxnEnded', 'Undetermined', 'WriteConflict']

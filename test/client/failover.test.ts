@@ -1,7 +1,7 @@
 /** What clients notice when a store ends, with default settings and in virtual time. Real processes: test/e2e/failover and stop. */
 import { storeId } from '../../src/common/ids.js'
 import { median } from '../e2e/kit.js'
-import { rounds } from '../long.js'
+import { isLong, rounds } from '../long.js'
 import { TestClient } from '../txn/test-client.js'
 import { SimCluster } from './sim-cluster.js'
 
@@ -17,7 +17,8 @@ async function bringBack(index: number): Promise<void> {
   await pause(3_000)
 }
 
-test('a rolling restart under load: no write fails', async t => {
+// pd/group/members restarts PD as well.
+if (isLong) test('a rolling restart under load: no write fails', async t => {
   const failures: unknown[] = []
   let isOver = false
   const writers = Array.from({ length: 4 }, async (_, at) => {

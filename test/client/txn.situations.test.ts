@@ -4,6 +4,7 @@ import { LockTimeoutError } from '../../src/client/txn/errors.js'
 import { fromUtf8 } from '../../src/common/bytes.js'
 import type { Ts } from '../../src/common/ids.js'
 import type { Row } from '../../src/common/rows.js'
+import { rounds } from '../long.js'
 import { put } from '../txn/stores.js'
 import { key, TestClient } from '../txn/test-client.js'
 import { TxnWorld } from './txn-kit.js'
@@ -29,7 +30,7 @@ test('commits under way on one key of many hide none of the others, whichever wa
     }
   })()
   const range = { start: 'many/', end: 'oanz' }
-  for (let round = 0; round < 15; round++) {
+  for (let round = 0; round < rounds(4, 15); round++) {
     const snapshot = client.snapshot()
     const [got, up, down] = await Promise.all([snapshot.batchGet(keys), snapshot.scan(range, { pageRows: 7 }).toArray(),
       snapshot.reverseScan(range, { pageRows: 7 }).toArray()])

@@ -1,5 +1,6 @@
 /** A watch beside what others do to its regions and to the keys next to it. */
 import { fromUtf8 } from '../../src/common/bytes.js'
+import { rounds } from '../long.js'
 import { TxnWorld } from './txn-kit.js'
 
 const world = await TxnWorld.start({ store: { regionHeartbeatMs: 500 } })
@@ -42,7 +43,7 @@ test('a part of a region is watched, with locks just outside of it, while it is 
       for (const [key, value] of rows) txn.put(key, value)
       const commitTs = await txn.commit().catch(() => undefined)
       if (commitTs !== undefined) written.push(...rows.map(([key, value]) => `${commitTs} ${key}=${value}`))
-      await pause(5)
+      await pause(rounds(40, 5))
     }
   }
   const work = [neighbour(), writer(1), writer(2)]

@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs'
 import t from 'tap'
 import { packageRoot } from '#package'
 import { folder } from '../cli/kit.js'
-import { CliSession } from '../releases/cli-session.js'
+import { CliSession } from '../cli/cli-session.js'
 
 const page = readFileSync(new URL('../../../docs/cli.md', import.meta.url), 'utf8')
 const session = new CliSession(packageRoot, folder(t))

@@ -12,6 +12,7 @@ import { ProcessCluster } from '../../src/verify/process-cluster.js'
 import type { NodeProcess } from '../../src/verify/process-cluster.js'
 import { sleep, waitFor } from '../../src/verify/waiting.js'
 import { patientElections } from '../cli/kit.js'
+import { isLong } from '../long.js'
 import { operationMsMax, readyMsMax, startProcesses, untilWhole } from './kit.js'
 
 type Put = { readonly kind: 'done' } | { readonly kind: string; readonly reason?: string; readonly storeIds?: readonly number[] }
@@ -44,7 +45,7 @@ async function mustBeRefused(t: Pick<typeof tap, 'match' | 'equal'>, cluster: Pr
   t.equal(await raw.get('full/new'), undefined, 'what was refused was not written')
 }
 
-tap.test('a reserve larger than the disk', async t => {
+tap.test('a reserve larger than the disk', { skip: !isLong }, async t => {
   const { cluster, connection } = await startProcesses(t)
   await connection.client.raw.batchPut([['full/a', 'before'], ['full/b', 'before']])
   const { blocks, bsize } = statfsSync(cluster.folder)

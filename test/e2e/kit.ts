@@ -68,8 +68,10 @@ export interface Load {
   stop(): Promise<void>
 }
 
-/** The pace of a load in `npm test`. Under `npm run test:long` it runs as fast as it can. */
-const writeEveryMs = 4
+/** In `npm test`, all writers of a load write together, once in this time. Under `npm run test:long` they run as fast as they can. */
+const burstEveryMs = 100
+
+export const nextBurst = (): Promise<void> => sleep(burstEveryMs - performance.now() % burstEveryMs)
 
 /** Writers of keys that are written once; Survival knows what became of each. Ends with the test. */
 export function startLoad(t: Ending, { connection }: Pick<Running, 'connection'>, prefix: string, writers: number): Load {
@@ -77,7 +79,11 @@ export function startLoad(t: Ending, { connection }: Pick<Running, 'connection'>
   const abort = new AbortController()
   const broken: unknown[] = []
   const { raw } = connection.client
-  const put: SurvivalClient['raw']['put'] = (...args) => sleep(writers * writeEveryMs).then(() => raw.put(...args))
+  let wanted = 0
+  const put: SurvivalClient['raw']['put'] = async (...args) => {
+    if (survival.acknowledged.length >= wanted) await nextBurst()
+    await raw.put(...args)
+  }
   const client = isLong ? connection.client : { raw: { put, batchGet: raw.batchGet.bind(raw) } }
   const running = survival.load([client], writers, abort.signal, operationMsMax).catch((error: unknown) => broken.push(error))
   const stop = async (): Promise<void> => {
@@ -89,7 +95,7 @@ export function startLoad(t: Ending, { connection }: Pick<Running, 'connection'>
   return {
     survival, stop,
     goesOn: async (writes = 50) => {
-      const wanted = survival.acknowledged.length + writes
+      wanted = survival.acknowledged.length + writes
       const isEnough = (): true | undefined => survival.acknowledged.length >= wanted || broken.length > 0 ? true : undefined
       await waitFor('acknowledged writes', readyMsMax, isEnough).catch((error: unknown) => {
         throw new Error(`${String(error)}; ${survival.failures.slice(-3).join('; ')}`)

@@ -10,7 +10,7 @@ import { engineKeyOfText } from '../../src/verify/cluster-access.js'
 import { sleep, waitFor } from '../../src/verify/waiting.js'
 import { utf8 } from '../../src/common/bytes.js'
 import { wireKey } from '../../src/rawkv/codec.js'
-import { rounds } from '../long.js'
+import { isLong, rounds } from '../long.js'
 import { seed } from '../seed.js'
 import { readyMsMax, residentBytes, startLoad, startProcesses } from './kit.js'
 
@@ -44,7 +44,7 @@ t.test('a leader that slept 5 s answers no read from the past', async t => {
     : answer.result.ok ? 'new' : answer.result.error.kind).join(' ')}`)
 })
 
-t.test('histories around paused leaders and followers are linearizable', async t => {
+t.test('histories around paused leaders and followers are linearizable', { skip: !isLong }, async t => {
   const folder = mkdtempSync(join(tmpdir(), 'karst-e2e-'))
   const cluster = await ProcessCluster.start({ folder, stores: 3 })
   t.teardown(async () => {

@@ -5,7 +5,7 @@ import { rounds } from '../long.js'
 import { cpuMs, readyMsMax, startProcesses } from './kit.js'
 import type { Running } from './kit.js'
 
-const mebibytes = Number(process.env['KARST_RESTART_MIB'] ?? rounds(30, 120))
+const mebibytes = Number(process.env['KARST_RESTART_MIB'] ?? rounds(8, 120))
 const valueBytes = 1_024
 const batchKeys = 256
 const cpuMsMax = 5_000

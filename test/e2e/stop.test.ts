@@ -4,7 +4,7 @@ import { leaderNode, waitCaughtUp } from '../../src/verify/cluster-access.js'
 import { sleep, waitFor } from '../../src/verify/waiting.js'
 import { patientElections } from '../cli/kit.js'
 import { isLong } from '../long.js'
-import { patientStops, readyMsMax, startLoad, startProcesses } from './kit.js'
+import { nextBurst, patientStops, readyMsMax, startLoad, startProcesses } from './kit.js'
 
 t.test('a rolling restart under load: every store in turn, the leader first, and no operation fails', async t => {
   const running = await startProcesses(t, { flags: [...patientElections, ...patientStops] })
@@ -25,7 +25,7 @@ t.test('a rolling restart under load: every store in turn, the leader first, and
       } catch (error) {
         reads.wrong.push(error)
       }
-      if (!isLong) await sleep(4)
+      if (!isLong) await nextBurst()
     }
   })()
   await load.goesOn(101)

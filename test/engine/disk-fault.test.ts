@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import t from 'tap'
 import { openNativeRaftLog } from '../../src/engine/native-raft-log.js'
+import { isLong } from '../long.js'
 import { temporaryFolder } from './helpers.js'
 import { lastOf } from './log-child.js'
 import { buildShim } from '../../bench/harness/fault-io.js'
@@ -53,7 +54,7 @@ void t.test('a failed sync ends the process at once and is never retried', async
     t.equal(ended.trace.filter(line => line.startsWith('sync')).length, nth, 'nothing was tried again')
     life.remove()
   }
-  for (const nth of [4, 5, 6, 12, 33]) {
+  for (const nth of isLong ? [4, 5, 6, 12, 33] : [4, 12]) {
     const life = temporaryFolder()
     const ended = await run(library, life.path, { KARST_SHIM_SYNC_FAIL_NTH: String(nth) }, 2000)
     t.equal(ended.code, exitCode, `sync ${nth}`)
@@ -74,7 +75,7 @@ void t.test('a failed sync ends the process at once and is never retried', async
 void t.test('what a failed sync left in the page cache is on disk before anybody builds on it', async t => {
   const folder = temporaryFolder()
   const library = buildShim(folder.path)
-  for (const nth of [4, 6, 9, 12, 33]) {
+  for (const nth of isLong ? [4, 6, 9, 12, 33] : [6, 12]) {
     const life = temporaryFolder()
     const [dir, disk] = [join(life.path, 'log'), join(life.path, 'disk')]
     mkdirSync(disk)

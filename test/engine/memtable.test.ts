@@ -6,6 +6,7 @@ import { compareBytes, emptyBytes } from '../../src/common/bytes.js'
 import { Cf } from '../../src/engine/api.js'
 import { BatchWriter } from '../../src/engine/batch-writer.js'
 import { openRocksEngine } from '../../src/engine/rocks-engine.js'
+import { rounds } from '../long.js'
 import { dice, temporaryFolder } from './helpers.js'
 import type { Job } from './scan-worker.js'
 
@@ -26,7 +27,7 @@ function keysOf(count: number): Uint8Array[] {
 void t.test('every key has its place, whatever it shares with others, and its newest value', async t => {
   const folder = temporaryFolder()
   const engine = openRocksEngine({ path: folder.path })
-  const keys = keysOf(50_000)
+  const keys = keysOf(rounds(10_000, 50_000))
   for (const value of ['first', 'second']) {
     const batch = new BatchWriter()
     for (const key of keys) batch.put(Cf.Default, key, Buffer.from(value))
@@ -50,7 +51,7 @@ void t.test('a reader in another thread meets each row that was there when he be
     worker.once('message', resolve)
     worker.once('error', reject)
   })
-  const keys = keysOf(40_000)
+  const keys = keysOf(rounds(10_000, 40_000))
   for (let at = 0; at < keys.length; at += 20) {
     const batch = new BatchWriter()
     for (const key of keys.slice(at, at + 20)) batch.put(Cf.Default, key, Buffer.from('value'))

@@ -12,6 +12,7 @@ import { BatchWriter } from '../../src/engine/batch-writer.js'
 import { addon } from '../../src/engine/native.js'
 import { cancelScans, openRocksEngine, releaseCancelToken, takeCancelToken } from '../../src/engine/rocks-engine.js'
 import type { RocksEngine } from '../../src/engine/rocks-engine.js'
+import { rounds } from '../long.js'
 import { flushed, temporaryFolder } from './helpers.js'
 import type { Job } from './scan-worker.js'
 
@@ -64,7 +65,7 @@ void t.test('a worker that ends without closing leaves nothing behind', async t 
   const path = join(folder.path, 'db')
   const engine = openRocksEngine({ path })
   fill(engine, 0, 1000)
-  for (let i = 0; i < 5; i++) {
+  for (let i = 0; i < rounds(2, 5); i++) {
     const worker = start({ path, kind: 'abandon', snapshot: 0, cancelToken: 0 })
     const gone = ended(worker)
     await message(worker)
@@ -85,7 +86,7 @@ void t.test('terminate in the middle of a scan, and cancel', async t => {
   const path = join(folder.path, 'db')
   const engine = openRocksEngine({ path })
   for (let i = 0; i < 10; i++) fill(engine, i * rows, (i + 1) * rows)
-  for (let i = 0; i < 8; i++) {
+  for (let i = 0; i < rounds(4, 8); i++) {
     const token = takeCancelToken()
     const worker = start({ path, kind: 'forever', snapshot: 0, cancelToken: token })
     t.equal(await message(worker), 'running')
@@ -130,7 +131,7 @@ void t.test('process exit during a worker scan, and without any close, is clean'
   `
   const main = join(folder.path, 'main.mjs')
   writeFileSync(main, script)
-  for (let i = 0; i < 4; i++) {
+  for (let i = 0; i < rounds(1, 4); i++) {
     const result = spawnSync(process.execPath, [main], { encoding: 'utf8' })
     t.same([result.status, result.signal, result.stderr], [7, null, ''])
   }

@@ -13,7 +13,7 @@ import type { BatchCommandsRequest, BatchCommandsResponse } from '../../src/gate
 import { codecOf, methodsOf } from '../../src/gateway/grpc/proto-codec.js'
 import type { Sent } from '../../src/gateway/grpc/proto-codec.js'
 import { seededRandom } from '../../src/verify/random.js'
-import { rounds } from '../long.js'
+import { isLong, rounds } from '../long.js'
 import { seed } from '../seed.js'
 import { useSteadyClock } from '../steady-clock.js'
 import { answersOf, GrpcClient } from './grpc-client.js'
@@ -169,7 +169,8 @@ const mustSucceed = [
 ]
 
 for (let round = 0; round < rounds(1, 10); round++) {
-  for (const api of [1, 2] as const) {
+  // A V1 request is translated, and then takes the path of a V2 request.
+  for (const api of isLong ? [1, 2] as const : [1] as const) {
     const stores = round % 5 === 4 ? 3 : 1
     t.test(`API V${api}, seed ${seed + round}, stores: ${stores}`, async t => {
       const run = new Run()
@@ -178,9 +179,12 @@ for (let round = 0; round < rounds(1, 10); round++) {
         await run.phase(phase >= 5)
         if (phase % 2 === 0 && run.faults.length === 0) await run.restart()
       }
+      const neverSucceeded = (): string[] => mustSucceed.filter(name => !run.succeeded.has(name))
+      // Some seeds need more requests for the methods that rarely succeed.
+      for (let extra = 0; extra < 12 && run.faults.length === 0 && neverSucceeded().length > 0; extra++) await run.phase(false)
       if (run.faults.length === 0) t.same(await run.readAll(), [], 'every key can still be read')
       t.equal(run.faults.slice(0, 3).join('\n'), '', 'no fault')
-      t.same(mustSucceed.filter(name => !run.succeeded.has(name)), [], `${run.succeeded.size} of ${methods.length} methods succeeded`)
+      t.same(neverSucceeded(), [], `${run.succeeded.size} of ${methods.length} methods succeeded`)
     })
   }
 }

@@ -16,6 +16,7 @@ import { packedRows } from '../../src/mvcc/packed-read.js'
 import type { PackedRead, RowsAnswer } from '../../src/mvcc/packed-read.js'
 import { describeKeyError } from '../../src/mvcc/text.js'
 import { ingested, submitted, temporaryFolder } from '../engine/helpers.js'
+import { rounds } from '../long.js'
 import { seededRandom } from '../raft/random.js'
 
 const keyCount = 300
@@ -62,7 +63,7 @@ t.test('whatever is written is seen, in this state and in those before', async t
   const path = join(folder.path, 'db')
   const random = seededRandom(7)
   let engine: RocksEngine = openRocksEngine({ path })
-  for (let round = 0; round < 5; round++) {
+  for (let round = 0; round < rounds(2, 5); round++) {
     const snapshots: EngineSnapshot[] = []
     for (let turn = 0; turn < 200; turn++) {
       const names = Object.keys(writes)

@@ -3,6 +3,7 @@ import { runInNewContext } from 'node:vm'
 import t from 'tap'
 import { utf8 } from '../../src/common/bytes.js'
 import { RegionTree } from '../../src/pd/core/region-tree.js'
+import { rounds } from '../long.js'
 import { Group, World } from './kit.js'
 import { beat, peer } from './samples.js'
 
@@ -10,7 +11,7 @@ setFlagsFromString('--expose-gc')
 const collect = runInNewContext('gc') as () => void
 
 /** Set to 1000000 by hand for the big figure. */
-const regions = Number(process.env.PD_REGIONS ?? 100_000)
+const regions = Number(process.env.PD_REGIONS ?? rounds(30_000, 100_000))
 const key = (at: number): string => (at === 0 ? '' : `r\0\0\0user${String(at * 7_919).padStart(12, '0')}`)
 
 t.test('many regions: memory per region, heartbeats and lookups', async t => {

@@ -14,7 +14,7 @@ import { decodeStateRecord, encodeStateRecord, pdRegionId } from '../../src/pd/g
 import { regionKey } from '../../src/store/apply/state-records.js'
 import { patienceMs } from '../../src/verify/waiting.js'
 import { folder } from '../cli/kit.js'
-import { CliSession } from './cli-session.js'
+import { CliSession } from '../cli/cli-session.js'
 import { expected, planNodes, ttlSeconds, unpack } from './data-folders.js'
 import type { RecordedPhases } from './data-folders.js'
 import type { Nodes } from './nodes.js'

@@ -4,7 +4,7 @@ import { mkdirSync, readFileSync, readdirSync, statSync, truncateSync, writeFile
 import { dirname, join } from 'node:path'
 import { gunzipSync, gzipSync } from 'node:zlib'
 import { patienceMs } from '../../src/verify/waiting.js'
-import { CliSession } from './cli-session.js'
+import { CliSession } from '../cli/cli-session.js'
 import { writeEtcdKeys, writeTidbDatabase } from './data-tikv.js'
 import { Nodes } from './nodes.js'
 import { isSince, libraryOf, recordedFolder, releases } from './releases.js'

@@ -6,7 +6,7 @@ import { startCluster } from '../../src/index.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import { folder } from '../cli/kit.js'
 import { useSteadyClock } from '../steady-clock.js'
-import { CliSession } from './cli-session.js'
+import { CliSession } from '../cli/cli-session.js'
 import { runCli } from './nodes.js'
 import { currentRoot } from './releases.js'
 

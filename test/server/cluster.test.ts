@@ -10,6 +10,7 @@ import { engineKeyOf, wireKey } from '../../src/rawkv/codec.js'
 import type { Connection } from '../../src/server/connection.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import type { RegionRoute, RequestContext, RpcName, Requests, Responses } from '../../src/wire/messages.js'
+import { isLong } from '../long.js'
 import { useSteadyClock } from '../steady-clock.js'
 
 useSteadyClock()
@@ -83,7 +84,7 @@ async function everyOperation(t: Test, client: KarstClient): Promise<void> {
   await t.rejects(raw.put('x', new Uint8Array(9 << 20)), LimitExceededError)
 }
 
-for (const where of ['memory', 'disk'] as const) {
+for (const where of isLong ? ['memory', 'disk'] as const : ['disk'] as const) {
   const options = (t: Test): ClusterOptions => where === 'memory' ? {} : { dataDir: folder(t) }
 
   t.test(`in ${where}: every operation, by a client of the cluster and by connect`, async t => {

@@ -12,6 +12,7 @@ import { drawProgramPlan } from '../../src/sim/program/plan.js'
 import { SimRandom } from '../../src/sim/random.js'
 import { Trace } from '../../src/sim/trace.js'
 import { defaultStoreConfig } from '../../src/store/config.js'
+import { isLong } from '../long.js'
 import { heatOf, sum, totalOf } from '../pd/regions/heat-kit.js'
 
 const keys = Array.from({ length: 12 }, (_, at) => `k${String(at).padStart(2, '0')}`)
@@ -52,7 +53,7 @@ t.test('a fourth store is filled while all regions sleep; then they sleep again,
   t.same(world.complaints, [])
 })
 
-t.test('50 ms more for each sync: the leaders are gone within 15 s, stay away, and return when the disk is well', async t => {
+t.test('50 ms more for each sync: the leaders are gone within 15 s, stay away, and return when the disk is well', { skip: !isLong }, async t => {
   const { world, env, client, run, within, figure } = await cluster(3)
   const errors: unknown[] = []
   const write = (count: number): void => {

@@ -357,7 +357,7 @@ t.test('only a demoted leader knows that the joint configuration was left, and i
   t.end()
 })
 
-const sleepers = rounds(800, 2_000)
+const sleepers = rounds(600, 2_000)
 
 t.test(`a store with ${sleepers} sleeping leaders dies: elections come in bounded waves, hardly one twice, and the leaders are spread`, t => {
   const stores = new Stores(3)

@@ -141,7 +141,7 @@ t.test('pongs that are not read do not pile up', async t => {
 })
 
 /** As on a machine that gives this process no time: its loop stands still. */
-function standStill(ms: number): void { for (const end = performance.now() + ms; performance.now() < end;); }
+function standStill(ms: number): void { Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms) }
 
 t.test('a server that stood still itself reads what has come before it ends anybody for being late', async t => {
   const { address } = await serve(t, { helloMsMax: 1_000 })

@@ -92,9 +92,10 @@ t.test('a frame that is not finished in time ends its connection, in words; othe
 
 t.test('frames that are not finished share one budget: the oldest goes first', async t => {
   const { world, rpc, client } = await serve()
+  const beginning = put(1, 8 * kib * kib).subarray(0, 3 * kib * kib)
   const crowd = Array.from({ length: 40 }, () => {
     const one = client()
-    one.end.send(put(1, 8 * kib * kib).subarray(0, 3 * kib * kib))
+    one.end.send(beginning)
     world.run(10)
     return one
   })
@@ -111,7 +112,8 @@ t.test('frames that are not finished share one budget: the oldest goes first', a
 
 t.test('a header that announces much costs little', async t => {
   const { world, rpc, client } = await serve()
-  for (let i = 0; i < 100; i++) client().end.send(put(1, 15 * kib * kib).subarray(0, 100))
+  const header = put(1, 15 * kib * kib).slice(0, 100)
+  for (let i = 0; i < 100; i++) client().end.send(header)
   world.run(10)
   t.ok(rpc.metrics().transport_unfinished_bytes! <= 100 * 64 * kib)
 })

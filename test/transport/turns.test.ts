@@ -8,6 +8,7 @@ import { defaultBudgets, transportLimits } from '../../src/transport/limits.js'
 import { listenRpc } from '../../src/transport/rpc-server.js'
 import { turnUnits, frameUnits } from '../../src/transport/turns.js'
 import type { Hello, RpcResult } from '../../src/wire/messages.js'
+import { rounds } from '../long.js'
 import { context, envelopes } from '../wire/samples.js'
 import { FakeWorld } from './fake.js'
 import type { FakeEnd, FakeEnv } from './fake.js'
@@ -160,9 +161,9 @@ t.test('a large read begins when its answer has room; all of them are answered, 
     s.count('scan')
     respond(ok({ rows: PackedRows.of([{ key: utf8('k'), value: page }]), more: true }))
   } })
-  const slow = s.connect()
+  const [slow, reads] = [s.connect(), rounds(30, 300)]
   slow.server.isStalled = true
-  for (let id = 1; id <= 300; id++) slow.say(scan(id))
+  for (let id = 1; id <= reads; id++) slow.say(scan(id))
   slow.say(ping(999))
   s.world.run(50)
   const unread = slow.server.bufferedBytes()
@@ -172,7 +173,7 @@ t.test('a large read begins when its answer has room; all of them are answered, 
   t.ok(slow.server.sent.some(message => describe(message).includes('Ping 999 →')), 'what came behind them does not wait')
   slow.server.unstall()
   s.world.run(5_000)
-  t.equal(slow.heard.filter(word => word.startsWith('RawScan')).length, 300)
+  t.equal(slow.heard.filter(word => word.startsWith('RawScan')).length, reads)
   t.equal(s.metric('transport_answer_bytes'), 0)
   t.equal(s.metric('transport_request_bytes'), 0)
 })

@@ -5,8 +5,10 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import t from 'tap'
+import { packageRoot } from '#package'
 import { startCluster } from '../../src/server/cluster.js'
 import { parseRegisterHistory } from '../../src/verify/linearizability/operations.js'
+import { CliSession } from '../cli/cli-session.js'
 import { rounds } from '../long.js'
 import { useSteadyClock } from '../steady-clock.js'
 
@@ -31,6 +33,11 @@ function karst(...args: string[]): Promise<{ code: number | null; out: string; e
   })
 }
 
+const session = new CliSession(packageRoot, folder)
+t.teardown(() => session.close())
+/** For commands that start no load. */
+const quick = (...args: string[]): ReturnType<typeof karst> => session.run(['verify', ...args])
+
 function history(name: string, value: number): string {
   const path = join(folder, name)
   const lines = [
@@ -42,10 +49,10 @@ function history(name: string, value: number): string {
 }
 
 t.test('check: 0 for an order that explains it, 1 for none, 2 for what is no history', async t => {
-  const good = await karst('check', '--history', history('good', 7))
+  const good = await quick('check', '--history', history('good', 7))
   t.equal(good.code, 0)
   t.match(good.out, /linearizable: 2 operations on 1 keys/)
-  const bad = await karst('check', '--history', history('bad', 8), '--json')
+  const bad = await quick('check', '--history', history('bad', 8), '--json')
   t.equal(bad.code, 1)
   t.match(JSON.parse(bad.out), { verdict: 'violation', keys: 1, operations: 2 })
   const snapshots = (name: string, list: number[]): string => {
@@ -58,15 +65,15 @@ t.test('check: 0 for an order that explains it, 1 for none, 2 for what is no his
     writeFileSync(path, lines.map(line => JSON.stringify(line)).join('\n'))
     return path
   }
-  t.equal((await karst('check', '--history', snapshots('new', [1]))).code, 0)
-  const old = await karst('check', '--history', snapshots('old', []))
+  t.equal((await quick('check', '--history', snapshots('new', [1]))).code, 0)
+  const old = await quick('check', '--history', snapshots('old', []))
   t.equal(old.code, 1)
   t.match(old.out, /G-single-realtime/)
   writeFileSync(join(folder, 'none'), 'nonsense\n{}\n')
-  const none = await karst('check', '--history', join(folder, 'none'))
+  const none = await quick('check', '--history', join(folder, 'none'))
   t.equal(none.code, 2)
   t.match(none.err, /line 1 is not JSON/)
-  const missing = await karst('check', '--history', join(folder, 'missing'), '--json')
+  const missing = await quick('check', '--history', join(folder, 'missing'), '--json')
   t.equal(missing.code, 2)
   t.match(JSON.parse(missing.out), { error: { code: 'Usage' } })
 })
@@ -80,11 +87,11 @@ t.test('wrong usage is told as such', async t => {
     [/required option/, ['check']],
   ]
   for (const [message, args] of cases) {
-    const { code, err } = await karst(...args)
+    const { code, err } = await quick(...args)
     t.equal(code, 2, args.join(' '))
     t.match(err, message)
   }
-  t.match((await karst('--help')).out, /Exit codes: 0 passed, 1 a violation/)
+  t.match((await quick('--help')).out, /Exit codes: 0 passed, 1 a violation/)
 })
 
 t.test('register against a cluster that runs: a verdict, and a history that says the same again', async t => {
@@ -99,7 +106,7 @@ t.test('register against a cluster that runs: a verdict, and a history that says
   t.match(report.replay, /karst verify register .*--seed 5/)
   t.ok(report.operations.ok > 60)
   t.ok(parseRegisterHistory(readFileSync(path, 'utf8')).length >= report.operations.ok * 2)
-  t.equal((await karst('check', '--history', path)).code, 0)
+  t.equal((await quick('check', '--history', path)).code, 0)
 })
 
 t.test('register with own processes and faults', async t => {

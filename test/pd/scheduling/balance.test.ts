@@ -122,12 +122,12 @@ t.test('a store that has just died gets no leaders, although it has none and loo
   t.same(model.movesIn(2 * minute).filter(move => move.to === model.first[0].storeId), [])
 })
 
-t.test('twenty new leaders of PD with stores slow to report: what is not known moves nothing', async t => {
+t.test('new leaders of PD with stores slow to report: what is not known moves nothing', async t => {
   const model = new Model(['a', 'b', 'c', 'a', 'b', 'c'])
   model.setRules(['voter', 1, 'a'], ['voter', 1, 'b'], ['voter', 1, 'c'])
   model.fill(60, evenly(model.first))
   const rules = model.pd.leadership.placement.describe()
-  for (let count = 0; count < 20; count++) {
+  for (let count = 0; count < rounds(6, 20); count++) {
     const late = model.first[count % 6]!
     model.pd.changeLeader()
     late.isMute = true

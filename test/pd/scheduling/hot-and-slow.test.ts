@@ -3,6 +3,7 @@ import t from 'tap'
 import type { ModelRegion } from '../../../src/sim/pd-model/model-region.js'
 import { evenly, spreadOf } from '../../../src/sim/pd-model/model.js'
 import { mib, minute, Model, rangeOf, regionsIn } from '../model-kit.js'
+import { rounds } from '../../long.js'
 
 const loadSpread = (model: Model): number => spreadOf(model.stores.map(store => store.requests))
 
@@ -13,7 +14,7 @@ t.test('twelve hot regions on one store, reports every ten seconds: eight transf
   const hot = [...model.first[0].led].slice(0, 12)
   for (const region of hot) region.reads = 1_000
   model.until('the load is even', () => loadSpread(model) <= 0.1, minute)
-  model.run(10 * minute)
+  model.run(rounds(3, 10) * minute)
   const moves = model.groups.moves.filter(move => hot.some(region => region.regionId === move.regionId))
   t.same([moves.length, regionsIn(moves)], [8, 8])
   t.ok(rangeOf(model.leaders) <= 5, 'cold ones went the other way')

@@ -5,12 +5,13 @@ import { mergeMistake, mergePlan } from '../../../src/pd/core/merge-checker.js'
 import { RegionRecord } from '../../../src/pd/core/region-record.js'
 import { play } from '../cluster-kit.js'
 import { beat, peer } from '../samples.js'
+import { isLong } from '../../long.js'
 
 const learnerRule = JSON.stringify({ group_id: 'pd', id: 'learner', start_key: '', end_key: '', role: 'learner', count: 1 })
 const roles = ({ region }: RegionRoute): string => region.peers.map(({ role }) => role).sort().join()
 const homes = ({ region }: RegionRoute): string => region.peers.map(({ storeId, role }) => `${storeId} ${role}`).sort().join()
 
-for (const stores of [4, 6]) {
+for (const stores of isLong ? [4, 6] : [6]) {
   t.test(`regions with a permanent learner merge, on ${stores} stores`, t =>
     play(t, { members: 1, stores, pd: { splitMergeIntervalMs: 90_000 } }, async c => {
       await c.sleep(6_000)

@@ -12,7 +12,7 @@ import { TestAuthority } from '../../../src/server/network/test-authority.js'
 import { GcWorker } from '../../../src/server/pd/gc-worker.js'
 import { patienceMs, waitFor } from '../../../src/verify/waiting.js'
 import { folder } from '../../cli/kit.js'
-import { rounds } from '../../long.js'
+import { isLong } from '../../long.js'
 import { engineKey, play } from '../../pd/cluster-kit.js'
 import type { Cluster, Shape } from '../../pd/cluster-kit.js'
 import { opsFile, testRules } from './promtool.js'
@@ -41,8 +41,8 @@ async function watch(t: Test, shape: Partial<Shape>, script: (c: Cluster, expect
   t.equal(scraper.verdict(), '')
 }
 
-// Even the short form is longer than every alert's `for` period, and than the GC life time.
-t.test('a quiet period of reads, writes and contended transactions, with splits, a restart and a new store', t => watch(t, {}, async (c, expect) => {
+// Longer than every alert's `for` period, and than the GC life time. The other cases also fail on an alert that they do not expect.
+t.test('a quiet period of reads, writes and contended transactions, with splits, a restart and a new store', { skip: !isLong }, t => watch(t, {}, async (c, expect) => {
   const client = c.client()
   const count = (pessimistic: boolean): Promise<void> => client.transact(async txn => {
     await (pessimistic ? txn.getForUpdate('count') : txn.get('count'))
@@ -51,18 +51,18 @@ t.test('a quiet period of reads, writes and contended transactions, with splits,
   const end = c.load(round => Promise.all([
     client.raw.put(`k${round % 9}`, 'v'), client.raw.get(`k${round % 9}`), ...round % 2 === 0 ? [count(true), count(true), count(false)] : [],
   ]), 7_000)
-  await c.sleep(rounds(4, 20) * minute)
+  await c.sleep(20 * minute)
   await c.stop('store-1')
   await c.sleep(20_000)
   await c.startStore('store-1')
-  await c.sleep(rounds(12, 35) * minute)
+  await c.sleep(35 * minute)
   await c.split('k3', 'k6')
   c.machine('store-4').disk.availableBytes = 5e11
   await c.startStore('store-4')
   await c.sleep(5 * minute)
   const load = await end()
   t.same(load.errors, [])
-  t.ok(load.rounds > rounds(175, 500))
+  t.ok(load.rounds > 500)
   expect()
 }))
 

@@ -19,13 +19,13 @@ const busyProcess = `
   const work = () => {
     for (let at = 0; at < 20_000; at++) globalThis.garbage = { at }
     if (kept.length < 20_000) kept.push(Array.from({ length: 10 }, () => ({})))
-    if (performance.now() < 7_500 && (full.length === 0 || roundsLeft-- > 0)) return setImmediate(work)
+    if (process.cpuUsage().user < 7_500_000 && (full.length === 0 || roundsLeft-- > 0)) return setImmediate(work)
     console.log(full.length)
   }
   work()`
 
 t.test('a busy process gets one full collection when it has had none for the given time', async t => {
-  const { stdout, stderr } = await promisify(execFile)(process.execPath, ['--input-type=module', '-e', busyProcess])
+  const { stdout, stderr } = await promisify(execFile)(process.execPath, ['--no-memory-reducer', '--input-type=module', '-e', busyProcess])
   t.equal(stderr, '', 'V8 knows every flag')
   t.equal(stdout, '1\n')
 })

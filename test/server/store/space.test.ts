@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import t from 'tap'
 import { startCluster } from '../../../src/index.js'
 import { waitFor } from '../../../src/verify/waiting.js'
+import { rounds } from '../../long.js'
 
 const settings = {
   'raftstore.raft-base-tick-interval': '40ms', 'raftstore.raft-store-max-leader-lease': '200ms',
@@ -31,7 +32,7 @@ t.test('generations of rows that expire leave no space taken, on any replica', a
   const rows = 3_000
   const generationBytes = rows * 4_096 * 3
   let most = 0
-  for (let generation = 0; generation < 4; generation++) {
+  for (let generation = 0; generation < rounds(2, 4); generation++) {
     // The first rows may be gone before the last are written: each table that was ever there counts.
     const [old, made] = [tables(folder), new Map<string, number>()]
     const madeBytes = (): number => {

@@ -2,6 +2,7 @@
 import t from 'tap'
 import { utf8 } from '../../../src/common/bytes.js'
 import { ClusterClock } from '../../../src/server/store/cluster-clock.js'
+import { isLong } from '../../long.js'
 import { play } from '../../pd/cluster-kit.js'
 import type { Cluster } from '../../pd/cluster-kit.js'
 import { FakeEnv } from '../../rawkv/fake-store.js'
@@ -37,7 +38,7 @@ const cases = [
   { stores: 1, wrong: ['pd-1'], byMs: 8 * hour }, { stores: 1, wrong: ['pd-1'], byMs: -8 * hour },
 ]
 
-for (const { stores, wrong, byMs, isRunning = false } of cases) {
+for (const { stores, wrong, byMs, isRunning = false } of cases.filter(one => isLong || one.byMs > 0)) {
   const name = `${wrong.join(' and ')} of ${stores} stores, ${byMs / hour} h off ${isRunning ? 'while running' : 'from the start'}`
   t.test(name, t => play(t, { members: 1, stores, pd: { maxReplicas: stores }, store: { ttlCheckMs: 1_000 } }, async c => {
     const { raw } = c.client()

@@ -13,12 +13,17 @@ const figure = ({ machines }: StoreCluster, name: string): number =>
   machines.reduce((sum, { store }) => sum + (store?.metrics()[name] ?? 0), 0)
 const asleep = (cluster: StoreCluster): number => figure(cluster, 'store_regions_asleep')
 
+function fallAsleep(cluster: StoreCluster, replicas: number, msMax: number): boolean {
+  for (let ms = 0; ms < msMax && asleep(cluster) !== replicas; ms += 100) cluster.world.runFor(100)
+  return asleep(cluster) === replicas
+}
+
 function sleeping(t: Test, regions = keys): StoreCluster {
   const cluster = new StoreCluster(3)
   cluster.bootstrap(3)
   for (const key of regions) cluster.mustSplit(key)
   cluster.link()
-  t.ok(cluster.world.until(() => asleep(cluster) === 3 * (regions.length + 1), 20_000), 'all sleep')
+  t.ok(fallAsleep(cluster, 3 * (regions.length + 1), 20_000), 'all sleep')
   return cluster
 }
 
@@ -39,7 +44,7 @@ t.test('a region that nobody uses costs nothing, sends nothing, and is there whe
   }
   cluster.world.runFor(1_000)
   t.same(terms(cluster), before, 'nobody else was elected')
-  t.ok(cluster.world.until(() => asleep(cluster) === 33, 20_000), 'and they sleep again')
+  t.ok(fallAsleep(cluster, 33, 20_000), 'and they sleep again')
   t.same(cluster.fatal, [])
   t.end()
 })
@@ -69,7 +74,7 @@ t.test('a dead store wakes the regions that it led, and they have other leaders 
   cluster.start(dead)
   cluster.link()
   const before = terms(cluster)
-  t.ok(cluster.world.until(() => asleep(cluster) === 33, 30_000), 'all sleep again when it is back')
+  t.ok(fallAsleep(cluster, 33, 30_000), 'all sleep again when it is back')
   t.same(terms(cluster), before, 'its return costs no election')
   t.same(cluster.fatal, [])
   t.end()
@@ -84,7 +89,7 @@ t.test('broken connections alone change no leader', t => {
   cluster.world.runFor(5_000)
   t.same(terms(cluster), before, 'one way, of one of them')
   cluster.link()
-  t.ok(cluster.world.until(() => asleep(cluster) === 33, 20_000), 'all sleep again')
+  t.ok(fallAsleep(cluster, 33, 20_000), 'all sleep again')
   for (const one of followers) {
     one.store!.onLinkDown(leader.id)
     leader.store!.onLinkDown(one.id)
@@ -125,7 +130,7 @@ t.test('a lost answer keeps a leader awake, not its followers asleep', t => {
   t.equal(leader.store!.metrics()['store_regions_asleep'], 0)
   t.equal(cluster.term(leader), term)
   cluster.keeps = undefined
-  t.ok(cluster.world.until(() => asleep(cluster) === 3, 20_000))
+  t.ok(fallAsleep(cluster, 3, 20_000))
   t.end()
 })
 
@@ -135,12 +140,12 @@ t.test('members change, regions split and leaders move out of their sleep', t =>
   const to = cluster.region().peers.find(({ storeId }) => storeId !== leader.id)!
   cluster.mustOperate({ kind: 'transferLeader', regionId: regionId(1), epoch: cluster.region().epoch, peer: to }, () =>
     cluster.leader()?.id === to.storeId)
-  t.ok(cluster.world.until(() => asleep(cluster) === 3, 20_000))
+  t.ok(fallAsleep(cluster, 3, 20_000))
   cluster.mustSplit('m')
-  t.ok(cluster.world.until(() => asleep(cluster) === 6, 20_000))
+  t.ok(fallAsleep(cluster, 6, 20_000))
   const gone = cluster.region().peers.find(({ storeId }) => storeId !== cluster.leader()!.id)!
   cluster.mustOperate({ kind: 'removePeer', regionId: regionId(1), epoch: cluster.region().epoch, peer: gone }, ({ peers }) => peers.length === 2)
-  t.ok(cluster.world.until(() => asleep(cluster) === 5, 20_000))
+  t.ok(fallAsleep(cluster, 5, 20_000))
   t.same(cluster.fatal, [])
   t.end()
 })

@@ -5,11 +5,10 @@ import { engineKeyOf, wireKey } from '../../src/rawkv/codec.js'
 import { leaderNode, peersOn, transferTo, waitCaughtUp, waitServing } from '../../src/verify/cluster-access.js'
 import type { NodeProcess } from '../../src/verify/process-cluster.js'
 import { sleep, waitFor } from '../../src/verify/waiting.js'
-import { rounds } from '../long.js'
 import { median, pauseLeaderSchedulers, readyMsMax, startProcesses } from './kit.js'
 import type { Running } from './kit.js'
 
-const runs = rounds(1, 5)
+const runs = 5
 const regions = 100
 
 /** @returns ms from the kill to the acknowledgement of a write that was begun after it */

@@ -1,12 +1,10 @@
 /** The child process of `CliSession`: runs one command line after another, by evaluating the release's main module again for each. */
 import { createRequire } from 'node:module'
-import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import type * as commander from 'commander'
-import type { SessionRequest } from './cli-session.js'
-import type { Run } from './nodes.js'
+import type { Run, SessionRequest } from './cli-session.js'
 
-const mainPath = join(process.argv[2]!, 'dist/src/cli/main.js')
+const mainPath = process.argv[2]!
 const { Command } = createRequire(mainPath)('commander') as typeof commander
 
 function treeOf(command: commander.Command, path: string): string[] {
@@ -24,6 +22,7 @@ function treeOf(command: commander.Command, path: string): string[] {
 const text = { out: '', err: '' }
 let wantsTree = false
 let runs = 0
+const environment = { ...process.env }
 
 for (const [name, stream] of [['out', process.stdout], ['err', process.stderr]] as const) {
   stream.setMaxListeners(0).write = (chunk: string | Uint8Array, written?: unknown) => {
@@ -44,10 +43,13 @@ async function run(request: SessionRequest): Promise<Run> {
   ({ wantsTree } = request)
   text.out = text.err = ''
   process.exitCode = undefined
+  // A command keeps its TLS flags in the environment.
+  for (const name of Object.keys(process.env)) if (!(name in environment)) Reflect.deleteProperty(process.env, name)
   process.argv = [process.execPath, mainPath, ...request.args]
   await import(`${pathToFileURL(mainPath).href}?${runs++}`)
   return { code: Number(process.exitCode), ...text }
 }
 
 process.on('message', (request: SessionRequest) => { void run(request).then(result => process.send!(result)) })
-process.on('disconnect', () => process.exit())
+// An orderly exit, at which a coverage run writes its counts.
+for (const event of ['disconnect', 'SIGTERM']) process.on(event, () => process.exit())

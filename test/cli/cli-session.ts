@@ -2,18 +2,22 @@
 import { fork } from 'node:child_process'
 import type { ChildProcess } from 'node:child_process'
 import { once } from 'node:events'
-import type { Run } from './nodes.js'
+import { join } from 'node:path'
 
+export interface Run { readonly code: number | null; readonly out: string; readonly err: string }
 export interface SessionRequest { readonly args: readonly string[]; readonly wantsTree: boolean }
 
-/** For commands that return, one at a time. A `--timeout` stays in force for later commands that have none. */
+/** For commands that return, one at a time. With `main.js`, a `--timeout` stays in force for later commands that have none. */
 export class CliSession {
   readonly #child: ChildProcess
   readonly #exited: Promise<unknown[]>
 
-  /** @param home  the working directory, and the home folder for the default cluster secret */
-  constructor(root: string, home: string) {
-    this.#child = fork(new URL('cli-worker.js', import.meta.url), [root],
+  /**
+   * @param home  the working directory, and the home folder for the default cluster secret
+   * @param main  the module that runs a command line. The bundle's starts each command with fresh module state.
+   */
+  constructor(root: string, home: string, main: 'main.js' | 'bundle/main.js' = 'main.js') {
+    this.#child = fork(new URL('cli-worker.js', import.meta.url), [join(root, 'dist/src/cli', main)],
       { cwd: home, env: { ...process.env, HOME: home }, execArgv: [], stdio: ['ignore', 'ignore', 'inherit', 'ipc'] })
     this.#exited = once(this.#child, 'exit')
   }
@@ -31,14 +35,22 @@ export class CliSession {
   async tree(command: string): Promise<string[]> { return (await this.#send({ args: [command], wantsTree: true })).out.split('\n').filter(Boolean) }
 
   async close(): Promise<void> {
-    this.#child.kill('SIGKILL')
+    this.#child.ref()
+    this.#child.kill()
     await this.#exited
   }
 
   async #send(request: SessionRequest): Promise<Run> {
+    this.#keepParentAlive(true)
     this.#child.send(request)
     const [run] = await Promise.race([once(this.#child, 'message'), this.#exited.then(() => [])]) as [Run?]
+    this.#keepParentAlive(false)
     if (run === undefined) throw new Error(`karst ${request.args.join(' ')} ended its process with ${this.#child.exitCode ?? this.#child.signalCode}`)
     return run
+  }
+
+  /** An idle session ends with this process. */
+  #keepParentAlive(isBusy: boolean): void {
+    for (const handle of [this.#child, this.#child.channel]) handle?.[isBusy ? 'ref' : 'unref']()
   }
 }
