@@ -1036,6 +1036,7 @@ interface ScheduleRequests {
     ScatterRegions: {
         readonly regionIds: readonly RegionId[];
         readonly group: string;
+        readonly holder?: string | undefined;
     };
     GetHotRegions: Nothing;
 }
@@ -1362,11 +1363,18 @@ interface TxnRequests {
         readonly keys: readonly Uint8Array[];
         readonly startTs: Ts;
     };
-    /** `latestTs` is not sent: with it, the gateway in the store's process continues at older records. */
+    /**
+     * Only the gateway in the store's process sets the optional fields. With `latestTs` it continues at older records. With `span`, a
+     * range of engine keys, it gets the commit records of all keys in that range instead.
+     */
     KvInspect: InRegion & {
         readonly key: Uint8Array;
         readonly versionsMax: number;
         readonly latestTs?: Ts;
+        readonly span?: {
+            readonly start: Uint8Array;
+            readonly end: Uint8Array;
+        };
     };
     /** Finds the ranges, among the regions that a store leads, that have no lock with a start timestamp at or below `maxTs`. */
     SurveyLocks: {
@@ -2299,8 +2307,11 @@ interface PdClient {
     changeScheduling(wish: Pick<SchedulingWish, 'action'> & Partial<SchedulingWish>): Promise<void>;
     /** Explains scheduling decisions. @param subject  `region`, `store` or `scheduler` @param name  its id or name */
     explain(subject: string, name: string): Promise<Explanation>;
-    /** @returns the regions that PD rejected; `getOperators` shows the progress of the others */
-    scatterRegions(regionIds: readonly RegionId[], group?: string): Promise<readonly Rejection[]>;
+    /**
+     * @param holder  for an admin that asks on behalf of a client below admin: the name under which that client's quota is kept
+     * @returns the regions that PD rejected; `getOperators` shows the progress of the others
+     */
+    scatterRegions(regionIds: readonly RegionId[], group?: string, holder?: string): Promise<readonly Rejection[]>;
     getHotRegions(): Promise<readonly HotRegion[]>;
     /** The cluster's current problems, as the PD leader sees them. */
     getHealth(): Promise<ClusterHealth>;

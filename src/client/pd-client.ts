@@ -271,8 +271,8 @@ class RemotePdClient implements PdClient {
     await this.#call('ChangeScheduling', { scheduler: '', start: emptyBytes, end: emptyBytes, storeId: 0, limit: 0, ...wish })
   }
   async explain(subject: string, name: string): Promise<Explanation> { return await this.#call('Explain', { subject, name }) }
-  async scatterRegions(regionIds: readonly RegionId[], group = ''): Promise<readonly Rejection[]> {
-    return (await this.#call('ScatterRegions', { regionIds, group })).refused
+  async scatterRegions(regionIds: readonly RegionId[], group = '', holder?: string): Promise<readonly Rejection[]> {
+    return (await this.#call('ScatterRegions', { regionIds, group, holder })).refused
   }
   async getHotRegions(): Promise<readonly HotRegion[]> { return (await this.#call('GetHotRegions', {})).regions }
 

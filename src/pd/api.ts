@@ -99,8 +99,11 @@ export interface PdClient {
   changeScheduling(wish: Pick<SchedulingWish, 'action'> & Partial<SchedulingWish>): Promise<void>
   /** Explains scheduling decisions. @param subject  `region`, `store` or `scheduler` @param name  its id or name */
   explain(subject: string, name: string): Promise<Explanation>
-  /** @returns the regions that PD rejected; `getOperators` shows the progress of the others */
-  scatterRegions(regionIds: readonly RegionId[], group?: string): Promise<readonly Rejection[]>
+  /**
+   * @param holder  for an admin that asks on behalf of a client below admin: the name under which that client's quota is kept
+   * @returns the regions that PD rejected; `getOperators` shows the progress of the others
+   */
+  scatterRegions(regionIds: readonly RegionId[], group?: string, holder?: string): Promise<readonly Rejection[]>
   getHotRegions(): Promise<readonly HotRegion[]>
   /** The cluster's current problems, as the PD leader sees them. */
   getHealth(): Promise<ClusterHealth>

@@ -134,7 +134,7 @@ export interface ScheduleRequests {
   /** `subject` is region, store or scheduler, and `name` is its id or name. */
   Explain: { readonly subject: string; readonly name: string }
   /** The regions of one group are spread evenly, even across several requests. */
-  ScatterRegions: { readonly regionIds: readonly RegionId[]; readonly group: string }
+  ScatterRegions: { readonly regionIds: readonly RegionId[]; readonly group: string; readonly holder?: string | undefined }
   GetHotRegions: Nothing
 }
 

@@ -24,7 +24,8 @@ import { PackedRows } from '../../src/common/rows.js'
 import { keyspaceMax, sharedSpace, storedValue } from '../../src/rawkv/codec.js'
 import { startCluster } from '../../src/server/cluster.js'
 import type { Cluster } from '../../src/server/cluster.js'
-import { karst } from '../cli/kit.js'
+import { patienceMs, waitFor } from '../../src/verify/waiting.js'
+import { karst, serve } from '../cli/kit.js'
 import { isLong } from '../long.js'
 import { useSteadyClock } from '../steady-clock.js'
 import { checksumOf, onCluster } from './kit.js'
@@ -190,6 +191,18 @@ await t.test('a damaged file leaves a visible state, which can be abandoned', as
   t.match(await restore(at('chain'), { name: full.name }), { isResumed: false, rows: 11, keys: 11 })
   const etcdKeys = await onCluster(target, async link => (await link.etcdPages().next()).value!.map(({ key }) => fromUtf8(key)))
   t.same(etcdKeys, ['resource_group/a'])
+  await reset()
+})
+
+await t.test('after kill -9 of the command the cluster says so, and the same command finishes the restore', async t => {
+  const args = ['backup', 'restore', join(root, 'chain'), '--pd', target.pdAddresses.join()]
+  const command = serve(t, [...args, '--rate', '1B'])
+  await waitFor('the restore to begin', patienceMs, async () => await isMarked() || undefined)
+  command.signal('SIGKILL')
+  t.match(await command.ended, { signal: 'SIGKILL' })
+  t.ok(await isMarked())
+  t.match(await karst(args), { code: 0 })
+  t.same([await checksumOf(target), await isMarked()], [expected, false])
   await reset()
 })
 

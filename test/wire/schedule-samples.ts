@@ -17,7 +17,7 @@ export const scheduleRequests: { readonly [N in keyof ScheduleRequests]: readonl
   ChangeScheduling: [{ action: 'add', scheduler: 'scatter-range-a', start: utf8('a'), end: emptyBytes, storeId: storeId(3), limit: 30 }],
   GetOperators: [{ regionIds: [] }, { regionIds: [regionId(7)] }],
   Explain: [{ subject: 'store', name: '3' }],
-  ScatterRegions: [{ regionIds: [regionId(7), regionId(9)], group: 'orders' }],
+  ScatterRegions: [{ regionIds: [regionId(7), regionId(9)], group: 'orders', holder: 'CN=app' }],
   GetHotRegions: [{}],
 }
 

@@ -2,12 +2,13 @@ import { utf8 } from '../../common/bytes.js'
 import type { Env } from '../../common/env.js'
 import { regionId } from '../../common/ids.js'
 import type { RegionId } from '../../common/ids.js'
+import { holderOf, isLimited } from '../../common/quota.js'
 import type { PdClient } from '../../pd/api.js'
 import type { BareKeys } from '../bare-keys.js'
 import { OperatorStatus } from '../generated/pdpb.js'
 import type { PDService } from '../generated/pdpb.js'
 import { CallError, Status } from '../grpc/call.js'
-import type { UnaryCalls } from '../grpc/grpc-server.js'
+import type { Caller, UnaryCalls } from '../grpc/grpc-server.js'
 import { regionOut } from '../regions.js'
 import { pdCall, refusedHeader } from './pd-calls.js'
 import { lookUpAll } from './query-region.js'
@@ -42,13 +43,14 @@ interface Scattered {
 
 /** @param hidden  these count as failed */
 export async function scatterRegions(
-  env: Env, pd: PdClient, ids: readonly bigint[], group: string, hidden: ReadonlySet<bigint> = new Set(),
+  env: Env, pd: PdClient, ids: readonly bigint[], group: string, { call }: Caller, hidden: ReadonlySet<bigint> = new Set(),
 ): Promise<Scattered> {
+  const holder = call !== undefined && isLimited(call) ? holderOf(call) : undefined
   const isValid = (id: bigint): boolean => isId(id) && !hidden.has(id)
   let left: readonly RegionId[] = ids.filter(isValid).map(id => regionId(Number(id)))
   for (let attempt = 0; attempt < attemptsMax && left.length > 0; attempt++) {
     if (attempt > 0) await new Promise<void>(resolve => { env.setTimer(pauseMs, resolve) })
-    left = (await pd.scatterRegions(left, group)).map(one => regionId(one.regionId))
+    left = (await pd.scatterRegions(left, group, holder)).map(one => regionId(one.regionId))
   }
   const failedRegionsId = [...left.map(BigInt), ...ids.filter(id => !isValid(id))]
   return { finishedPercentage: BigInt(100 - Math.ceil(100 * failedRegionsId.length / Math.max(1, ids.length))), failedRegionsId }
@@ -57,12 +59,12 @@ export async function scatterRegions(
 export const scatterCalls = (
   env: Env, pd: PdClient, keysOf: () => Promise<BareKeys | undefined>,
 ): Pick<UnaryCalls<PDService>, 'ScatterRegion' | 'GetOperator'> => ({
-  ScatterRegion: pdCall(pd, async ({ regionId: id, regionsId, group }, header) => {
+  ScatterRegion: pdCall(pd, async ({ regionId: id, regionsId, group }, header, caller) => {
     const ids = regionsId.length > 0 ? regionsId : [id]
     if (ids.length > regionIdsMax) {
       throw new CallError(Status.FAILED_PRECONDITION, `regionIdsMax exceeded: ${ids.length}, at most ${regionIdsMax}: send fewer`)
     }
-    const scattered = await scatterRegions(env, pd, ids, group, await hiddenIds(pd, await keysOf(), ids))
+    const scattered = await scatterRegions(env, pd, ids, group, caller, await hiddenIds(pd, await keysOf(), ids))
     // A client that names a single region in the old field reads only the header.
     const isRefused = regionsId.length === 0 && scattered.failedRegionsId.length > 0
     return { header: isRefused ? refusedHeader(pd.clusterId, 'REGION_NOT_FOUND', `region ${id} was not accepted`) : header, ...scattered }

@@ -101,9 +101,9 @@ const regionCalls = (options: PdGrpcOptions, port: Port): ReturnType<typeof regi
     const { refusal, ...split } = await splitRegions(options, splitKeys)
     return { header: splitHeader(options, header, refusal), ...split }
   }),
-  SplitAndScatterRegions: pdCall(options.client.pd, async ({ splitKeys, group }, header) => {
+  SplitAndScatterRegions: pdCall(options.client.pd, async ({ splitKeys, group }, header, caller) => {
     const { finishedPercentage, regionsId, refusal } = await splitRegions(options, splitKeys)
-    const scattered = await scatterRegions(options.env, options.client.pd, regionsId, group)
+    const scattered = await scatterRegions(options.env, options.client.pd, regionsId, group, caller)
     return {
       header: splitHeader(options, header, refusal), splitFinishedPercentage: finishedPercentage,
       scatterFinishedPercentage: scattered.finishedPercentage, regionsId,

@@ -1,7 +1,7 @@
 import { assert } from '../../common/assert.js'
 
 /**
- * Allocates ids from windows that committed commands have granted to this member permanently. No id is issued twice, whoever
+ * Allocates ids from windows that committed commands have granted to this member permanently. No id is issued twice, no matter which member
  * leads and whatever crashes, because the rest of a lost window is never used.
  */
 export class IdAllocator {

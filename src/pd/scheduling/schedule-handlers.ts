@@ -1,5 +1,6 @@
 import type { ServerError } from '../../common/errors.js'
 import { storeId } from '../../common/ids.js'
+import { holderOf, isLimited } from '../../common/quota.js'
 import { err, ok } from '../../common/result.js'
 import type { RpcHandler, RpcHandlers } from '../../transport/api.js'
 import type { Requests, RpcName, RpcResult } from '../../wire/messages.js'
@@ -23,7 +24,9 @@ export const scheduleHandlers = (asLeader: AsLeader): RpcHandlers => ({
   GetScheduling: asLeader<'GetScheduling'>((leadership, _asked, respond) => { respond(ok(schedulingStatus(leadership))) }),
   GetHotRegions: asLeader<'GetHotRegions'>((leadership, _asked, respond) => { respond(ok({ regions: hotRegions(leadership) })) }),
   Explain: asLeader<'Explain'>((leadership, { subject, name }, respond) => { respond(explain(leadership, subject, name)) }),
-  ScatterRegions: asLeader<'ScatterRegions'>((leadership, asked, respond) => { respond(scatter(leadership, asked)) }),
+  ScatterRegions: asLeader<'ScatterRegions'>((leadership, asked, respond, client) => {
+    respond(scatter(leadership, { ...asked, holder: isLimited(client) ? holderOf(client) : asked.holder }))
+  }),
   GetOperators: asLeader<'GetOperators'>((leadership, { regionIds }, respond) => {
     const refusal = beyond('regionIdsMax', regionIds.length, scatterQueueMax)
     respond(refusal === undefined ? ok({ operators: operatorRecords(leadership, regionIds) }) : err(refusal))
@@ -35,12 +38,15 @@ export const scheduleHandlers = (asLeader: AsLeader): RpcHandlers => ({
   }),
 })
 
-function scatter({ coordinator, tree }: Leadership, { regionIds, group }: Requests['ScatterRegions']): RpcResult<'ScatterRegions'> {
+function scatter({ coordinator, tree }: Leadership, asked: Requests['ScatterRegions']): RpcResult<'ScatterRegions'> {
+  const [{ regionIds, group, holder }, { scatterer }] = [asked, coordinator]
   const refusal = beyond('regionIdsMax', regionIds.length, scatterQueueMax) ?? beyond('groupLengthMax', group.length, groupLengthMax)
   if (refusal !== undefined || !coordinator.isPossible) return err(refusal ?? schedulingOff)
+  const sizeMax = holder === undefined ? Infinity : scatterer.size + scatterer.quotaLeft(holder)
   const refused = regionIds.flatMap((regionId): Rejection[] => {
     const reason = tree.byId(regionId) === undefined ? 'PD knows no such region'
-      : coordinator.scatterer.add(regionId, group, coordinator.nowMs)
+      : scatterer.size >= sizeMax ? `this client has used up its share of ${scatterQueueMax} regions to scatter: retry later`
+        : scatterer.add(regionId, group, coordinator.nowMs, holder)
     return reason === undefined ? [] : [{ regionId, storeId: 0, reason }]
   })
   return ok({ refused })

@@ -2737,6 +2737,8 @@ export function writeScatterRegionsRequest(w: FrameWriter, v: Requests['ScatterR
   const t = w.table(layouts.scatterRegionsRequestLayout)
   w.u64s(t + 4, v.regionIds)
   w.string(t + 8, v.group)
+  if (v.holder === undefined) w.absent(t, 8)
+  else w.string(t + 12, v.holder)
   return t
 }
 
@@ -2745,6 +2747,7 @@ export function readScatterRegionsRequest(r: BodyReader, t: number): Requests['S
   return {
     regionIds: r.u64s(t, vt, 4) as never,
     group: r.string(t, vt, 6),
+    holder: r.stringOrNone(t, vt, 8),
   }
 }
 

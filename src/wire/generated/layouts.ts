@@ -1551,10 +1551,11 @@ export const explainResponseLayout: Layout = {
 }
 
 export const scatterRegionsRequestLayout: Layout = {
-  name: 'ScatterRegionsRequest', isResponse: false, tableBytes: 12, vtable: [8, 12, 4, 8],
+  name: 'ScatterRegionsRequest', isResponse: false, tableBytes: 16, vtable: [10, 16, 4, 8, 12],
   fields: [
     { path: 'regionIds', slot: 4, bytes: 4, kind: FieldKind.U64s, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'group', slot: 6, bytes: 4, kind: FieldKind.String, required: true, names: undefined, struct: undefined, table: undefined },
+    { path: 'holder', slot: 8, bytes: 4, kind: FieldKind.String, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 

@@ -1312,8 +1312,15 @@ group(optionalEncoding?:any):string|Uint8Array|null {
   return offset ? this.bb!.__string(this.bb_pos + offset, optionalEncoding) : null;
 }
 
+holder():string|null
+holder(optionalEncoding:flatbuffers.Encoding):string|Uint8Array|null
+holder(optionalEncoding?:any):string|Uint8Array|null {
+  const offset = this.bb!.__offset(this.bb_pos, 8);
+  return offset ? this.bb!.__string(this.bb_pos + offset, optionalEncoding) : null;
+}
+
 static startScatterRegionsRequest(builder:flatbuffers.Builder) {
-  builder.startObject(2);
+  builder.startObject(3);
 }
 
 static addRegionIds(builder:flatbuffers.Builder, regionIdsOffset:flatbuffers.Offset) {
@@ -1336,16 +1343,21 @@ static addGroup(builder:flatbuffers.Builder, groupOffset:flatbuffers.Offset) {
   builder.addFieldOffset(1, groupOffset, 0);
 }
 
+static addHolder(builder:flatbuffers.Builder, holderOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(2, holderOffset, 0);
+}
+
 static endScatterRegionsRequest(builder:flatbuffers.Builder):flatbuffers.Offset {
   const offset = builder.endObject();
   builder.requiredField(offset, 6) // group
   return offset;
 }
 
-static createScatterRegionsRequest(builder:flatbuffers.Builder, regionIdsOffset:flatbuffers.Offset, groupOffset:flatbuffers.Offset):flatbuffers.Offset {
+static createScatterRegionsRequest(builder:flatbuffers.Builder, regionIdsOffset:flatbuffers.Offset, groupOffset:flatbuffers.Offset, holderOffset:flatbuffers.Offset):flatbuffers.Offset {
   ScatterRegionsRequest.startScatterRegionsRequest(builder);
   ScatterRegionsRequest.addRegionIds(builder, regionIdsOffset);
   ScatterRegionsRequest.addGroup(builder, groupOffset);
+  ScatterRegionsRequest.addHolder(builder, holderOffset);
   return ScatterRegionsRequest.endScatterRegionsRequest(builder);
 }
 

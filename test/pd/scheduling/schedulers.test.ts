@@ -74,6 +74,19 @@ t.test('what is paused or removed moves nothing, also under another leader of PD
   t.match(latest, { name: 'moveReplica', by: 'balance-region', status: 'done', reason: /store 4 has 288 MiB/ })
 })
 
+t.test('a client below admin leaves a part of the scatter queue to others, and all of them a part to admins', async t => {
+  const model = new Model(3)
+  model.fill(4_096, evenly(model.first), mib)
+  model.run(200)
+  let regionIds = model.regions.map(region => region.regionId)
+  const accepted = (holder?: string): number => {
+    const asked = regionIds.length
+    regionIds = model.must('ScatterRegions', { regionIds, group: '', holder }).refused.map(one => regionId(one.regionId))
+    return asked - regionIds.length
+  }
+  t.same([accepted('CN=a'), accepted('CN=a'), accepted('CN=b'), accepted()], [3_136, 0, 392, 568])
+})
+
 t.test('scatter spreads replicas and leaders, one call or many, and names what it did not do', async t => {
   const model = new Model(5)
   model.steer('pause', 'all')

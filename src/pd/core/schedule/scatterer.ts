@@ -1,4 +1,5 @@
 import type { RegionId } from '../../../common/ids.js'
+import { shareOf } from '../../../common/quota.js'
 import { scatterName } from '../../../wire/schedule-messages.js'
 import { historyMax } from '../operator-history.js'
 import type { OperatorHistory, OperatorNote } from '../operator-history.js'
@@ -22,6 +23,8 @@ const reason = 'requested'
 
 interface Job {
   readonly tally: Tally
+  /** The client below admin that asked. */
+  readonly holder: string | undefined
   readonly askedAtMs: number
   readyAtMs: number
   attempts: number
@@ -46,8 +49,16 @@ export class Scatterer {
     return [...this.#jobs].filter(([, job]) => job.layout === undefined).map(([id, job]) => noteOf(id, job, 'waiting'))
   }
 
+  /** How many more regions a client below admin may queue. */
+  quotaLeft(holder: string): number {
+    const holders = [...this.#jobs.values()].flatMap(job => job.holder ?? [])
+    const own = holders.filter(one => one === holder).length
+    const free = Math.min(scatterQueueMax - this.#jobs.size, shareOf(scatterQueueMax) - holders.length)
+    return shareOf(own + free) - own
+  }
+
   /** @returns the reason if the region is not queued */
-  add(regionId: RegionId, group: string, nowMs: number): string | undefined {
+  add(regionId: RegionId, group: string, nowMs: number, holder?: string): string | undefined {
     if (this.#jobs.has(regionId)) return undefined
     if (this.#jobs.size >= scatterQueueMax) return `${scatterQueueMax} regions are already waiting to be scattered: retry later`
     const known = this.#groups.get(group)
@@ -55,7 +66,7 @@ export class Scatterer {
     this.#groups.delete(group)
     this.#groups.set(group, { tally, atMs: nowMs })
     if (this.#groups.size > groupsMax) this.#groups.delete(this.#groups.keys().next().value!)
-    this.#jobs.set(regionId, { tally, askedAtMs: nowMs, readyAtMs: nowMs, attempts: 0, detail: '', layout: undefined })
+    this.#jobs.set(regionId, { tally, holder, askedAtMs: nowMs, readyAtMs: nowMs, attempts: 0, detail: '', layout: undefined })
     return undefined
   }
 

@@ -77,7 +77,9 @@ function regionsToScatter({ body, keys, tree }: Call): readonly RegionId[] {
 export const scatter: Handler = async call => {
   const regionIds = regionsToScatter(call)
   const shown = regionIds.filter(id => call.showsRegion(id))
-  const { refused } = await call.ask('ScatterRegions', { regionIds: shown, group: call.body.field('group').or('').text() })
+  // A request that a follower has forwarded has only its role, so these certificates share one quota.
+  const holder = call.request.trust === 'read-write' ? 'HTTP' : undefined
+  const { refused } = await call.ask('ScatterRegions', { regionIds: shown, group: call.body.field('group').or('').text(), holder })
   const failed = refused.length + regionIds.length - shown.length
   return { 'processed-percentage': Math.floor(100 - 100 * failed / Math.max(1, regionIds.length)) }
 }
