@@ -42,7 +42,7 @@ napi_value ZstdOpen(napi_env env, napi_callback_info info) {
   }
   napi_value result = nullptr;
   const auto finalize = [](napi_env, void* data, void*) { delete static_cast<ZstdContext*>(data); };
-  if (napi_create_external(env, context.get(), finalize, nullptr, &result) == napi_ok) context.release();
+  if (napi_create_external(env, context.get(), finalize, nullptr, &result) == napi_ok) static_cast<void>(context.release());
   return result;
 }
 

@@ -42,7 +42,7 @@ async function watch(t: Test, shape: Partial<Shape>, script: (c: Cluster, expect
 }
 
 // Longer than every alert's `for` period, and than the GC life time. The other cases also fail on an alert that they do not expect.
-t.test('a quiet period of reads, writes and contended transactions, with splits, a restart and a new store', { skip: !isLong }, t => watch(t, {}, async (c, expect) => {
+t.test('a quiet period of reads, writes and contended transactions, with a restart and a new store', { skip: !isLong }, t => watch(t, {}, async (c, expect) => {
   const client = c.client()
   const count = (pessimistic: boolean): Promise<void> => client.transact(async txn => {
     await (pessimistic ? txn.getForUpdate('count') : txn.get('count'))

@@ -7,13 +7,12 @@ import { TooOldError } from '../../src/client/errors.js'
 import { startCluster } from '../../src/server/cluster.js'
 import { leakedValue } from '../../src/sim/cluster/version-book.js'
 import { temporaryFolder } from '../engine/helpers.js'
-import { rounds } from '../long.js'
 import { useSteadyClock } from '../steady-clock.js'
 
 useSteadyClock()
 
 const valueBytes = 10_000
-const versions = rounds(200, 1_000)
+const versions = 1_000
 const everything = { start: new Uint8Array(0), end: new Uint8Array(0), rowsMax: 1e6, bytesMax: 1e9 }
 
 /** Bytes that nobody can squeeze. */
