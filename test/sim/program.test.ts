@@ -50,8 +50,8 @@ t.test('a read outside of its transaction is found in less than 100 seeds, and r
 })
 
 t.test('the bank that reads in its transactions stays right, whatever strikes', async t => {
-  const { seeds, faults, simulatedMs } = await simulate({ seeds: rounds(2, 15) }, bankScenario(bank.transfer))
-  t.equal(seeds, rounds(2, 15))
+  const { seeds, faults, simulatedMs } = await simulate({ seeds: rounds(3, 15) }, bankScenario(bank.transfer))
+  t.equal(seeds, rounds(3, 15))
   t.ok(Object.values(faults).reduce((sum, count) => sum + count, 0) > 2 * seeds, JSON.stringify(faults))
   t.ok(simulatedMs > 1_000 * seeds)
 })
