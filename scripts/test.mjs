@@ -25,9 +25,11 @@ const flags = process.argv.slice(2).filter(text => text.startsWith('--'))
 const inherited = { KARST_FAST_START: '1', ...process.env, NODE_EXTRA_CA_CERTS: undefined }
 
 // Most test code runs too briefly to repay deep inlining, and each cluster that a test drops would take optimized code with it.
-const nodeFlags = ['--enable-source-maps', '--max-semi-space-size=32', '--min-semi-space-size=16', '--initial-old-space-size=512',
-  '--retain-maps-for-n-gc=1000', '--no-flush-bytecode', '--no-allocation-site-pretenuring', '--no-parallel-scavenge',
-  '--max-inlined-bytecode-size=100', '--max-inlined-bytecode-size-cumulative=120', '--no-turbo-loop-peeling']
+// Node exits on a flag that its V8 lacks, so only the version on which they were measured gets them.
+const tuning = !process.versions.node.startsWith('20.') ? [] : ['--initial-old-space-size=512', '--retain-maps-for-n-gc=1000',
+  '--no-flush-bytecode', '--no-allocation-site-pretenuring', '--no-parallel-scavenge', '--max-inlined-bytecode-size=100',
+  '--max-inlined-bytecode-size-cumulative=120', '--no-turbo-loop-peeling']
+const nodeFlags = ['--enable-source-maps', '--max-semi-space-size=32', '--min-semi-space-size=16', ...tuning]
 
 function testFiles(folder) {
   return readdirSync(folder, { withFileTypes: true }).flatMap(entry => {
