@@ -21,7 +21,7 @@ import { txnCodecOf } from '../request-codec.js'
 import { lockOut } from './key-errors.js'
 import { answered, checkAnswerBytes, inText } from './store-calls.js'
 import type { StoreCalls } from './store-calls.js'
-import { checkTxnKeys } from './txn-keys.js'
+import { checkTxnKeys, laterOf } from './txn-keys.js'
 
 export const mvccCommands = (calls: StoreCalls): Pick<UnaryCalls<TikvService>, 'MvccGetByKey' | 'MvccGetByStartTs'> => ({
   MvccGetByKey: answered(inText, ({ context, key }, caller) => {
@@ -45,7 +45,7 @@ async function firstKeyOf(
   calls: StoreCalls, context: RequestContext, codec: KeyCodec, startTs: Ts, caller: Caller,
 ): Promise<Uint8Array | undefined> {
   const region = await calls.region(context, caller)
-  const first = compareBytes(codec.space.start, region.startKey) > 0 ? codec.space.start : region.startKey
+  const first = laterOf(codec.space.start, region.startKey)
   const end = endWithin(codec.space.end, region)
   if (end.length > 0 && compareBytes(first, end) >= 0) return undefined
   for (let start: Uint8Array | undefined = first; start !== undefined;) {

@@ -76,6 +76,8 @@ export async function inSizedBatches<Item>(
   }
 }
 
+export const laterOf = (left: Uint8Array, right: Uint8Array): Uint8Array => compareBytes(left, right) < 0 ? right : left
+
 /** Encodes a range bound. An open bound stays open. */
 export const boundOf = (key: Uint8Array): Uint8Array => key.length === 0 ? emptyBytes : encodeBytes(key)
 

@@ -16,7 +16,7 @@ import { checkTimestamp } from './region-errors.js'
 import { knownValue } from './request-checks.js'
 import { answered, checkAnswerBytes, inKeyError, inRegionError } from './store-calls.js'
 import type { StoreCalls } from './store-calls.js'
-import { boundOf, checkTxnKeys } from './txn-keys.js'
+import { boundOf, checkTxnKeys, laterOf } from './txn-keys.js'
 
 type Reads = Pick<UnaryCalls<TikvService>, 'KvGet' | 'KvBatchGet' | 'KvScan' | 'KvScanLock' | 'KvBufferBatchGet' | 'ReadIndex'>
 type Pair = Sent<kvrpcpb.KvPair> & { readonly key: Uint8Array }
@@ -171,8 +171,6 @@ async function scan(calls: StoreCalls, request: kvrpcpb.ScanRequest, caller: Cal
 /** Whether a scan that continues at `resume` has yet to reach the key. Both are engine keys. */
 const isAhead = (key: Uint8Array, resume: Uint8Array, isReverse: boolean): boolean =>
   isReverse ? resume.length === 0 || compareBytes(key, resume) < 0 : compareBytes(key, resume) >= 0
-
-const laterOf = (left: Uint8Array, right: Uint8Array): Uint8Array => compareBytes(left, right) < 0 ? right : left
 
 /** Merges rows and errors in scan order, because the client continues after the last pair. */
 function merged(rows: readonly Pair[], errors: readonly KeyError[], isReverse: boolean): readonly Pair[] {

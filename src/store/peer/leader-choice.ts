@@ -23,7 +23,7 @@ export class LeaderChoice {
   constructor(shared: Holder) { this.#shared = shared }
 
   /**
-   * By PD's wishes: stores that it keeps leaders off come last, and the placement rules order the rest.
+   * Stores that PD keeps leaders off come last, and the placement rules order the rest.
    * @param peers  the region's replicas, as they will be after any membership change that is under way
    */
   byPlacement({ region }: Replica, peers: readonly PeerRef[] = region?.peers ?? []): PeerOrder {
