@@ -1,6 +1,6 @@
 import type { Clock } from './env.js'
 
-/** The stages of a request between its arrival at a store and its response. docs/MONITORING.md explains each. */
+/** The stages of a request between its arrival at a store and its response. docs/metrics-and-alerts.md explains each. */
 export const Stage = {
   queue: 0, prepare: 1, latch: 2, lock: 3, confirm: 4, read: 5, propose: 6, append: 7, replicate: 8, apply: 9,
 } as const

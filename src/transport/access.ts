@@ -89,7 +89,7 @@ const rules: { readonly [N in RpcName]: Rule<N> | typeof anybody } = {
   ReportSplit: { ...stores, refuses: (_request, nodeId) => hasNoId(nodeId) },
 }
 
-/** The roles that may send a request, for docs/PROTOCOL.md. */
+/** The roles that may send a request, for docs/wire-protocol.md. */
 export function rolesFor(name: RpcName): readonly NodeRole[] | typeof anybody | 'admins' {
   const rule = rules[name]
   return rule === anybody ? rule : rule.isAdmin ? 'admins' : rule.roles

@@ -8,7 +8,7 @@ import {
   assertionNames, assertionNumbers, mutationOpNames, mutationOpNumbers, pessimisticActionNames, pessimisticActionNumbers,
 } from './generated/layouts.js'
 
-/** Blocks for the hot lists of transactions, like those in blocks.ts. The layouts are in docs/PROTOCOL.md, "Blocks". */
+/** Blocks for the hot lists of transactions, like those in blocks.ts. The layouts are in docs/wire-protocol.md, "Blocks". */
 
 // ---- timestamps: u32 count, then u64 each
 

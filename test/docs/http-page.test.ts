@@ -11,7 +11,7 @@ import { useSteadyClock } from '../steady-clock.js'
 
 useSteadyClock()
 
-const path = new URL('../../../docs/HTTP.md', import.meta.url)
+const path = new URL('../../../docs/http-api.md', import.meta.url)
 const [written = ''] = readFileSync(path, 'utf8').split(/(?<=--rewrite -->)/)
 
 const table = (head: readonly string[], rows: readonly (readonly string[])[]): string =>
@@ -29,7 +29,7 @@ const page = `${[
 ].join('\n\n')}\n`
 if (process.argv.includes('--rewrite')) writeFileSync(path, page)
 
-t.test('docs/HTTP.md is what the table of routes says', async t => {
+t.test('docs/http-api.md is what the table of routes says', async t => {
   t.ok(readFileSync(path, 'utf8') === page, 'npm test -- docs/http-page --rewrite brings it up to date')
 })
 

@@ -1,4 +1,4 @@
-/** The generated parts of docs/PROTOCOL.md: from the schemas, the limits and the real encoders. */
+/** The generated parts of docs/wire-protocol.md: from the schemas, the limits and the real encoders. */
 import { readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { limits } from '../../src/common/limits.js'
@@ -12,7 +12,7 @@ import { examples } from './examples.js'
 
 /** From dist/test/docs/. */
 const root = fileURLToPath(new URL('../../../', import.meta.url))
-export const pagePath = `${root}docs/PROTOCOL.md`
+export const pagePath = `${root}docs/wire-protocol.md`
 const schemaText = ['common', 'kv', 'txn', 'pd', 'pd_members', 'schedule', 'raft', 'snapshot', 'survey', 'upkeep', 'vitals', 'bulk',
   'query'].map(name => ({
   name, text: readFileSync(`${root}schemas/${name}.fbs`, 'utf8'),
@@ -104,7 +104,7 @@ export const sections: Readonly<Record<string, () => string>> = { kinds, limits:
 export function renewed(page: string): string {
   return page.replace(/<!-- generated: (\w+) -->\n[^]*?<!-- end -->/g, (whole, name: string) => {
     const write = sections[name]
-    if (write === undefined) throw new Error(`docs/PROTOCOL.md has a generated part "${name}" without a generator`)
+    if (write === undefined) throw new Error(`docs/wire-protocol.md has a generated part "${name}" without a generator`)
     return `<!-- generated: ${name} -->\n${write()}\n<!-- end -->`
   })
 }

@@ -1,4 +1,4 @@
-/** Every path of PD's HTTP API. docs/HTTP.md is generated from this file. */
+/** Every path of PD's HTTP API. docs/http-api.md is generated from this file. */
 import type { Handler } from './call.js'
 import * as cluster from './cluster.js'
 import * as config from './config.js'
