@@ -24,7 +24,8 @@ const pure = ['common/', 'raft/', 'mvcc/', 'txn/actions/', 'pd/core/', 'rawkv/co
 /** The only places that may touch the real world. Everything else gets it through Env. */
 const worldly = [
   'gateway/grpc/', 'coprocessor/pool/', 'coprocessor/libraries', 'coprocessor/types/time-zone',
-  'server/', 'cli/', 'backup/', 'verify/', 'transport/ws-network', 'engine/native', 'engine/rocks-engine', 'engine/native-raft-log', 'dashboard/page/',
+  'server/', 'cli/', 'backup/', 'verify/', 'transport/sockets/', 'transport/tls/',
+  'engine/native', 'engine/rocks-engine', 'engine/native-raft-log', 'dashboard/page/',
 ]
 const world = [
   [/\bDate\b/, 'Date'], [/\bperformance\b/, 'performance'], [/\bMath\.random\b/, 'Math.random'],

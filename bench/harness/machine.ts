@@ -3,7 +3,7 @@ import { closeSync, fdatasyncSync, mkdirSync, openSync, readdirSync, rmSync, sta
 import { availableParallelism, cpus, release, totalmem } from 'node:os'
 import { join } from 'node:path'
 import { isCheckout, manifest, packageRoot } from '#package'
-import { socketLibraryStatus, type SocketLibraryStatus } from '../../src/transport/ws-network-library.js'
+import { socketLibraryStatus, type SocketLibraryStatus } from '../../src/transport/sockets/server-library.js'
 import { BenchError, median } from './figures.js'
 
 /** What figures depend on and a reader cannot guess. */

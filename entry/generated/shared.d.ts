@@ -2366,7 +2366,7 @@ declare class AbortWatch {
     remove(signal: AbortSignal, listener: () => void): void;
 }
 
-/** Opens a channel to the node at `target`, through the node at `via` (transport/tunnel.ts). */
+/** Opens a channel to the node at `target`, through the node at `via` (transport/incoming/tunnel.ts). */
 type OpenTunnel = (via: string, target: string) => RpcChannel;
 
 /** One client's counters, by Prometheus series name. A series appears with its first event. */

@@ -4,7 +4,7 @@ import { OutdatedError } from '../common/errors.js'
 import { PdRefusedError, PdUnavailableError } from '../pd/api.js'
 import { TextFileError } from '../server/data/text-file.js'
 import { StartupError } from '../server/process/startup-error.js'
-import { isSecretMismatch, wrongSecretHint } from '../transport/handshake.js'
+import { isSecretMismatch, wrongSecretHint } from '../transport/auth/handshake.js'
 import { CommandError, exitCodes, printJson, printNote } from './output.js'
 import { withConnectionFlags } from './pasting.js'
 

@@ -4,7 +4,7 @@ import { attemptOf } from '../transport/api.js'
 import type { CallOptions, CallResult, RpcChannel } from '../transport/api.js'
 import type { Requests, RpcName } from '../wire/messages.js'
 
-/** Opens a channel to the node at `target`, through the node at `via` (transport/tunnel.ts). */
+/** Opens a channel to the node at `target`, through the node at `via` (transport/incoming/tunnel.ts). */
 export type OpenTunnel = (via: string, target: string) => RpcChannel
 
 export interface DetourParts {

@@ -1,7 +1,7 @@
 import type { Env, Timer } from '../common/env.js'
 import type { Labels } from '../common/labels.js'
 import type { PdClient } from '../pd/api.js'
-import type { AbortWatch } from '../transport/abort-watch.js'
+import type { AbortWatch } from '../transport/outgoing/abort-watch.js'
 import type { RpcChannel } from '../transport/api.js'
 import type { RpcName } from '../wire/messages.js'
 import { Counts } from './counts.js'

@@ -62,7 +62,7 @@ const table: Readonly<Record<Role, Routes>> = {
     http: { POST: underPd('regions/split regions/scatter') },
   },
   admin: {
-    // From ReportWaits on, these are requests between nodes, which also need the cluster secret (transport/access.ts).
+    // From ReportWaits on, these are requests between nodes, which also need the cluster secret (transport/auth/access.ts).
     binary: `KvDeleteRange RaiseSafePoint TransferLeader CheckRegion AddOperator ChangeScheduling SetPlacement SetStoreLabels PutStore
       AddMember RemoveMember ReplaceMember TransferPdLeader SetLeaderPriority KvIngest RawIngest PdExport PdIngest CompactRange Configure
       ReportWaits TellSafeTs KvReadIndex GetDigest SurveyReplicas Salvage WarmLog SnapshotBegin SnapshotChunk SnapshotEnd JoinMember

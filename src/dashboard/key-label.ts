@@ -46,7 +46,7 @@ function decode(key: Uint8Array, spell: Spell): Omit<KeyLabel, 'hex'> {
   if (unprefixed !== undefined) return { space: 'TiDB', text: unprefixed }
   if (low === undefined || (mode !== rawMode && mode !== txnMode)) return { space: '', text: spell(key) }
   const rest = key.subarray(wirePrefixBytes)
-  // API version 1 has one space, in which the keys of transactions are encoded once more (gateway/bare-keys.ts).
+  // API version 1 has one space, in which the keys of transactions are encoded once more (gateway/keys/v1-keys.ts).
   const isBare = equalBytes(key.subarray(0, wirePrefixBytes), sharedSpace)
   const ofTxn = isBare ? decodeBytes(rest)?.plain ?? clippedTableKey(rest) : mode === txnMode ? rest : undefined
   const keyspace = isBare ? 0 : high << 16 | middle << 8 | low

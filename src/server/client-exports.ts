@@ -1,7 +1,7 @@
 /** The public client API: part of `karst`, and all of `karst-client`. Nothing reachable from here may load the server or the addon. */
 export { clientMetrics, connect } from './connection.js'
 export type { ConnectOptions } from './connection.js'
-export type { TlsOptions } from '../transport/ws-network-credentials.js'
+export type { TlsOptions } from '../transport/tls/credentials.js'
 export type { KarstClient } from '../client/client.js'
 export type { CasOptions, PutOptions, PutPair, RawClient, ReadOptions, ScanOptions, Swap, WriteOptions } from '../client/raw-client.js'
 export type { Bytes, KeyRangeInput, Priority, RawKey, RawKeyInput, ReadFrom, TxnKey, TxnKeyInput } from '../client/arguments.js'

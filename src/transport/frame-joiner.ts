@@ -4,7 +4,7 @@ import { FrameReader, frameHeaderBytes } from '../wire/frame.js'
 import { FrameKind } from '../wire/messages.js'
 import type { Hello } from '../wire/messages.js'
 import { transportLimits } from './limits.js'
-import type { Unfinished, UnfinishedFrames } from './unfinished.js'
+import type { Unfinished, UnfinishedFrames } from './memory/partial-frames.js'
 
 /** The receiver of complete frames. */
 export interface FrameSink {

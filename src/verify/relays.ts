@@ -113,7 +113,7 @@ export class Relays {
 /** Resolves when the kernel has accepted the bytes, or the socket has failed. */
 const write = (socket: Socket, bytes: Buffer): Promise<void> => new Promise(resolve => socket.write(bytes, () => { resolve() }))
 
-/** Reads the caller's id from its first WebSocket message, a Hello. karst's processes mask with zeroes (transport/ws-message.ts). */
+/** Reads the caller's id from its first WebSocket message, a Hello. karst masks with zeroes (transport/sockets/ws-message.ts). */
 function hearGreeting(caller: Socket, onNode: (nodeId: number) => void): void {
   let heard = Buffer.alloc(0)
   const hear = (bytes: Buffer): void => {

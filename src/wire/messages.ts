@@ -458,7 +458,7 @@ export interface Hello {
   readonly newerIncarnation?: number | undefined
   /** Increases each time PD is rebuilt. PD sends its own, and a store the highest that it has accepted. undefined means 0. */
   readonly pdGeneration?: number | undefined
-  /** From a client: the address of another node, to which the server relays the connection (transport/tunnel.ts). */
+  /** From a client: the address of another node, to which the server relays the connection (transport/incoming/tunnel.ts). */
   readonly forwardTo?: string | undefined
   /** From a node that relays a connection: the client's role and certificate name, or '' without TLS. The server repeats it. */
   readonly forwardedFor?: string | undefined

@@ -16,7 +16,7 @@ import type { SimEnv } from '../../src/sim/sim-env.js'
 import { Trace } from '../../src/sim/trace.js'
 import { defaultStoreConfig } from '../../src/store/config.js'
 import type { RpcChannel } from '../../src/transport/api.js'
-import { openChannel } from '../../src/transport/rpc-channel.js'
+import { openChannel } from '../../src/transport/outgoing/rpc-channel.js'
 import { seed } from '../seed.js'
 import { hello } from '../transport/real.js'
 

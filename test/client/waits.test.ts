@@ -1,6 +1,6 @@
 import t from 'tap'
 import { Waits } from '../../src/client/txn/waits.js'
-import { AbortWatch } from '../../src/transport/abort-watch.js'
+import { AbortWatch } from '../../src/transport/outgoing/abort-watch.js'
 import { FakeEnv } from '../rawkv/fake-store.js'
 
 t.test('each wait ends at its own deadline, on one timer', async t => {

@@ -6,7 +6,7 @@ import { logicalMax } from '../../src/pd/core/tso.js'
 import { defaultPdConfig } from '../../src/pd/config.js'
 import { ttlSecondsMax } from '../../src/rawkv/limits.js'
 import { splitKeysMax } from '../../src/server/store/store-services.js'
-import { rolesFor } from '../../src/transport/access.js'
+import { rolesFor } from '../../src/transport/auth/access.js'
 import type { RpcName } from '../../src/wire/messages.js'
 import { examples } from './examples.js'
 

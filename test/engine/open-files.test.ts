@@ -3,7 +3,7 @@ import { spawnSync } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import t from 'tap'
 import { connectionLimits, grpcConnectionsMax } from '../../src/server/process/open-files.js'
-import { defaultListenerLimits } from '../../src/transport/admission.js'
+import { defaultListenerLimits } from '../../src/transport/incoming/admission.js'
 import { temporaryFolder } from './helpers.js'
 
 t.test('150 table files and 150 log segments are written, reopened and read with 128 descriptors', t => {

@@ -3,7 +3,7 @@ import { cpSync, mkdirSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { manifest, packageRoot } from '#package'
-import { loadUws } from '../../src/transport/ws-network-library.js'
+import { loadUws } from '../../src/transport/sockets/server-library.js'
 import { runNode, temporaryFolder, writeFiles } from './kit.js'
 
 const official = (code: string): Record<string, string> => ({

@@ -30,7 +30,7 @@ import { Trace } from '../../src/sim/trace.js'
 import type { StoreApi, StoreConfig } from '../../src/store/api.js'
 import { defaultStoreConfig } from '../../src/store/config.js'
 import type { RpcChannel } from '../../src/transport/api.js'
-import { openChannel } from '../../src/transport/rpc-channel.js'
+import { openChannel } from '../../src/transport/outgoing/rpc-channel.js'
 import { ownFeatures, spoken } from '../../src/wire/features.js'
 import type { Hello, RegionRoute } from '../../src/wire/messages.js'
 

@@ -2,9 +2,9 @@
 import { utf8 } from '../../src/common/bytes.js'
 import { storeId } from '../../src/common/ids.js'
 import { ok } from '../../src/common/result.js'
-import { createRaftLinks } from '../../src/transport/raft-links.js'
-import { openChannel } from '../../src/transport/rpc-channel.js'
-import { listenRpc } from '../../src/transport/rpc-server.js'
+import { createRaftLinks } from '../../src/transport/peers/raft-links.js'
+import { openChannel } from '../../src/transport/outgoing/rpc-channel.js'
+import { listenRpc } from '../../src/transport/incoming/rpc-server.js'
 import { context, envelopeFrom } from '../wire/samples.js'
 import { hello, realNode, secret } from './real.js'
 

@@ -5,7 +5,7 @@ import t from 'tap'
 import { WebSocketServer } from 'ws'
 import type { WebSocket } from 'ws'
 import type { Env } from '../../src/common/env.js'
-import { DialledSocket } from '../../src/transport/ws-network-dialled.js'
+import { DialledSocket } from '../../src/transport/sockets/client-socket.js'
 
 const env = { random: { below: () => 7 }, defer: setImmediate } as unknown as Env
 

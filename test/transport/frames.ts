@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto'
 import { copyBytes } from '../../src/common/bytes.js'
 import type { Random } from '../../src/common/env.js'
-import { DiallerHandshake } from '../../src/transport/handshake.js'
+import { DiallerHandshake } from '../../src/transport/auth/handshake.js'
 import { FrameDecoder, encodeCancel, encodeHello, encodeProof, encodeRaft, encodeRequest, rpcNameOf } from '../../src/wire/codec.js'
 import { FrameReader } from '../../src/wire/frame.js'
 import { FrameWriter } from '../../src/wire/frame-writer.js'

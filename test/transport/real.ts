@@ -1,12 +1,12 @@
 import type { Env, LogFields, LogLevel } from '../../src/common/env.js'
 import { bootClock } from '../../src/server/process/boot-clock.js'
 import { RealEnv } from '../../src/server/process/real-env.js'
-import { defaultListenerLimits } from '../../src/transport/admission.js'
-import type { ListenerLimits } from '../../src/transport/admission.js'
-import { createWsNetwork } from '../../src/transport/ws-network.js'
+import { defaultListenerLimits } from '../../src/transport/incoming/admission.js'
+import type { ListenerLimits } from '../../src/transport/incoming/admission.js'
+import { createWsNetwork } from '../../src/transport/sockets/ws-network.js'
 import { clusterSecretOf } from '../../src/server/network/cluster-secret.js'
-import type { ClusterSecret } from '../../src/transport/handshake.js'
-import type { WsNetworkHandle } from '../../src/transport/ws-network.js'
+import type { ClusterSecret } from '../../src/transport/auth/handshake.js'
+import type { WsNetworkHandle } from '../../src/transport/sockets/ws-network.js'
 import type { Hello } from '../../src/wire/messages.js'
 
 export interface LogLine { readonly level: LogLevel; readonly event: string; readonly fields: LogFields | undefined }

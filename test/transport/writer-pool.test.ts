@@ -1,6 +1,6 @@
 /** Buffers of answers belong to whoever has answers, not to whoever is connected. */
 import t from 'tap'
-import { WriterPool } from '../../src/transport/writer-pool.js'
+import { WriterPool } from '../../src/transport/memory/writer-pool.js'
 
 t.test('a buffer comes back empty, and no two have the same', async t => {
   const pool = new WriterPool()

@@ -1,7 +1,7 @@
 /** What a server sends, however the kernel cuts it: whole frames, given away where they lie. */
 import t from 'tap'
 import { concatBytes, copyBytes, equalBytes, toHex } from '../../src/common/bytes.js'
-import { MessageReader } from '../../src/transport/ws-reader.js'
+import { MessageReader } from '../../src/transport/sockets/ws-reader.js'
 import { fc } from '../fast-check.js'
 import { context } from '../wire/samples.js'
 import { join, requestFrame } from './frames.js'

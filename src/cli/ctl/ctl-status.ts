@@ -7,8 +7,8 @@ import type { ClusterHealth, GcStatus, Member, StoreMeta } from '../../wire/mess
 import type { SchedulingStatus } from '../../wire/schedule-messages.js'
 import { onCluster } from './ctl-cluster.js'
 import { laggingReplicas } from './lagging-replicas.js'
-import { isSecretMismatch } from '../../transport/handshake.js'
-import { tlsCause } from '../../transport/tls-errors.js'
+import { isSecretMismatch } from '../../transport/auth/handshake.js'
+import { tlsCause } from '../../transport/tls/tls-errors.js'
 import { exitCodes, printAdvice, printJson, printLine, printTable } from '../output.js'
 
 const askMsMax = 1_500

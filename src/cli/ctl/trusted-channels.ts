@@ -3,7 +3,7 @@ import { openClusterSecret } from '../../server/network/cluster-secret.js'
 import { commandTls } from '../../server/network/command-tls.js'
 import { quietLog } from '../../server/process/logging.js'
 import { openClientEnv } from '../../server/process/client-env.js'
-import { openChannel } from '../../transport/rpc-channel.js'
+import { openChannel } from '../../transport/outgoing/rpc-channel.js'
 import type { RpcChannel } from '../../transport/api.js'
 import { ownFeatures, spoken } from '../../wire/features.js'
 

@@ -1,7 +1,7 @@
 import { addonPath, loadAddon } from '#first-use'
 import type { Command } from 'commander'
 import { karstVersion } from '../../server/version.js'
-import { socketLibraryStatus } from '../../transport/ws-network-library.js'
+import { socketLibraryStatus } from '../../transport/sockets/server-library.js'
 import { printJson, printLine } from '../output.js'
 
 const help = `

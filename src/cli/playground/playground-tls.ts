@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { TestAuthority } from '../../server/network/test-authority.js'
 import type { CertificateFiles } from '../../server/network/test-authority.js'
-import { expiryMsOf } from '../../transport/ws-network-credentials.js'
+import { expiryMsOf } from '../../transport/tls/credentials.js'
 
 const names = ['node', 'tidb', 'admin', 'writer', 'reader'] as const
 const password = 'karst'

@@ -1,7 +1,7 @@
 import { compareBytes, emptyBytes } from '../../common/bytes.js'
 import type { StoreId, Ts } from '../../common/ids.js'
 import type { KeyError, LockInfo } from '../../common/key-error.js'
-import { AbortWatch } from '../../transport/abort-watch.js'
+import { AbortWatch } from '../../transport/outgoing/abort-watch.js'
 import type { RpcChannel } from '../../transport/api.js'
 import type { Responses } from '../../wire/messages.js'
 import type { ClientParts } from '../client.js'

@@ -1,5 +1,5 @@
 import type { Env, Timer } from '../../common/env.js'
-import type { AbortWatch } from '../../transport/abort-watch.js'
+import type { AbortWatch } from '../../transport/outgoing/abort-watch.js'
 import { AbortedError, TimeoutError } from '../errors.js'
 
 interface Limit {

@@ -2,7 +2,7 @@ import type { Env, Timer } from '../../common/env.js'
 import { keptRateUntil } from '../../common/minimum-rate.js'
 import { shareOf } from '../../common/quota.js'
 import type { Client, Share } from '../../common/quota.js'
-import { ResponseMemory } from '../../transport/response-memory.js'
+import { ResponseMemory } from '../../transport/memory/response-memory.js'
 
 /** For all clients of a server together. */
 const bytesMaxDefault = 256 << 20
@@ -17,7 +17,7 @@ const slowBytesPerMs = 8 << 10
 
 /**
  * Memory for responses that are being assembled (claimed), and for those that were sent but not read. As in the binary protocol
- * (transport/response-memory.ts), a connection gets more only while it holds less than half of what is free. A stalled client is
+ * (transport/memory/response-memory.ts), a connection gets more only while it holds less than half of what is free. A stalled client is
  * disconnected when others need memory, because nothing less frees it.
  *
  * TiKV's clients cannot ask for a smaller response, so one oversized response at a time is held outside the shared memory. Other large

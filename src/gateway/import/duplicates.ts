@@ -8,7 +8,7 @@ import type { RequestContext } from '../../wire/messages.js'
 import type { DuplicateDetectRequest, KvPair } from '../generated/import_sstpb.js'
 import type { Caller } from '../grpc/call.js'
 import type { StoreCalls } from '../kv/store-calls.js'
-import { importCodecOf } from './import-keys.js'
+import { importCodecOf } from '../keys/import-keys.js'
 
 interface Version extends Row { readonly commitTs: Ts }
 

@@ -6,7 +6,7 @@ import { limits } from '../../common/limits.js'
 import { PackedRows } from '../../common/rows.js'
 import { tsZero } from '../../common/ts-codec.js'
 import type { RequestContext } from '../../wire/messages.js'
-import { answerOut } from '../bare-calls.js'
+import { answerOut } from '../keys/v1-calls.js'
 import type * as errorpb from '../generated/errorpb.js'
 import type * as pb from '../generated/import_sstpb.js'
 import type * as kvrpcpb from '../generated/kvrpcpb.js'
@@ -17,7 +17,7 @@ import { reasonOf, refuse, Refused, regionErrorOut } from '../kv/region-errors.j
 import type { StoreCalls } from '../kv/store-calls.js'
 import { ChunkWriter, readChunk } from './chunks.js'
 import { duplicates } from './duplicates.js'
-import { importCodecOf } from './import-keys.js'
+import { importCodecOf } from '../keys/import-keys.js'
 import type { Upload, Uploads } from './uploads.js'
 
 const uuidBytes = 16

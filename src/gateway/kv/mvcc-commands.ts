@@ -17,11 +17,11 @@ import type * as kvrpcpb from '../generated/kvrpcpb.js'
 import type { TikvService } from '../generated/tikvpb.js'
 import type { Caller, UnaryCalls } from '../grpc/grpc-server.js'
 import type { Sent } from '../grpc/proto-codec.js'
-import { txnCodecOf } from '../request-codec.js'
+import { txnCodecOf } from '../keys/request-codec.js'
 import { lockOut } from './key-errors.js'
 import { answered, checkAnswerBytes, inText } from './store-calls.js'
 import type { StoreCalls } from './store-calls.js'
-import { checkTxnKeys, laterOf } from './txn-keys.js'
+import { checkTxnKeys, laterOf } from '../keys/txn-keys.js'
 
 export const mvccCommands = (calls: StoreCalls): Pick<UnaryCalls<TikvService>, 'MvccGetByKey' | 'MvccGetByStartTs'> => ({
   MvccGetByKey: answered(inText, ({ context, key }, caller) => {

@@ -5,7 +5,7 @@ import type { UnaryCalls } from '../grpc/grpc-server.js'
 import { refuse } from './region-errors.js'
 import { answered, inText } from './store-calls.js'
 import type { StoreCalls } from './store-calls.js'
-import { boundOf, checkTxnKeys, deleteEndOf } from './txn-keys.js'
+import { boundOf, checkTxnKeys, deleteEndOf } from '../keys/txn-keys.js'
 
 /** Deletes a range of engine keys in the whole cluster, whichever stores lead its regions. Rejects with KarstError. */
 export type DestroyRange = (start: Uint8Array, end: Uint8Array) => Promise<void>

@@ -2,7 +2,7 @@ import { APIVersion, ChecksumAlgorithm } from '../generated/kvrpcpb.js'
 import type * as kvrpcpb from '../generated/kvrpcpb.js'
 import type { Caller } from '../grpc/grpc-server.js'
 import { refuse, Refused } from './region-errors.js'
-import { wrongApiVersion } from './txn-keys.js'
+import { wrongApiVersion } from '../keys/txn-keys.js'
 import { answered, inRegionError } from './store-calls.js'
 import type { StoreCalls } from './store-calls.js'
 

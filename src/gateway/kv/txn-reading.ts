@@ -16,7 +16,7 @@ import { checkTimestamp } from './region-errors.js'
 import { knownValue } from './request-checks.js'
 import { answered, checkAnswerBytes, inKeyError, inRegionError } from './store-calls.js'
 import type { StoreCalls } from './store-calls.js'
-import { boundOf, checkTxnKeys, laterOf } from './txn-keys.js'
+import { boundOf, checkTxnKeys, laterOf } from '../keys/txn-keys.js'
 
 type Reads = Pick<UnaryCalls<TikvService>, 'KvGet' | 'KvBatchGet' | 'KvScan' | 'KvScanLock' | 'KvBufferBatchGet' | 'ReadIndex'>
 type Pair = Sent<kvrpcpb.KvPair> & { readonly key: Uint8Array }

@@ -8,7 +8,7 @@ import type { Sent } from '../grpc/proto-codec.js'
 import { refuse } from './region-errors.js'
 import { answered, inKeyError } from './store-calls.js'
 import type { StoreCalls } from './store-calls.js'
-import { checkTxnKeys, inBatches, readTsOf } from './txn-keys.js'
+import { checkTxnKeys, inBatches, readTsOf } from '../keys/txn-keys.js'
 
 type Status = Pick<UnaryCalls<TikvService>,
   'KvTxnHeartBeat' | 'KvCheckTxnStatus' | 'KvCheckSecondaryLocks' | 'KvResolveLock' | 'BroadcastTxnStatus'>

@@ -15,7 +15,7 @@ import { refuse } from './region-errors.js'
 import { knownValue } from './request-checks.js'
 import { answered, inKeyError, inKeyErrors } from './store-calls.js'
 import type { StoreCalls } from './store-calls.js'
-import { checkTxnKeys, inBatches, inSizedBatches } from './txn-keys.js'
+import { checkTxnKeys, inBatches, inSizedBatches } from '../keys/txn-keys.js'
 
 type Writes = Pick<UnaryCalls<TikvService>,
   'KvPrewrite' | 'KvFlush' | 'KvCommit' | 'KvBatchRollback' | 'KvCleanup' | 'KvPessimisticLock' | 'KVPessimisticRollback'>

@@ -1,5 +1,5 @@
-import { defaultListenerLimits } from '../../transport/admission.js'
-import type { ListenerLimits } from '../../transport/admission.js'
+import { defaultListenerLimits } from '../../transport/incoming/admission.js'
+import type { ListenerLimits } from '../../transport/incoming/admission.js'
 import { defaultBudgets } from '../../transport/limits.js'
 import type { ServerBudgets } from '../../transport/limits.js'
 import { sizes } from './common-fields.js'

@@ -1,7 +1,7 @@
 import { join } from 'node:path'
 import { defaultPdConfig, parseInitialCluster } from '../../pd/config.js'
 import type { PdConfig, PdMember } from '../../pd/config.js'
-import type { ListenerLimits } from '../../transport/admission.js'
+import type { ListenerLimits } from '../../transport/incoming/admission.js'
 import type { ServerBudgets } from '../../transport/limits.js'
 import { isAnyHost } from '../network/advertise.js'
 import { reachableRule } from './advertised-addresses.js'

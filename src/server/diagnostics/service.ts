@@ -7,7 +7,7 @@ import type {
 import { CallError, Status } from '../../gateway/grpc/call.js'
 import type { CallContext, ResponseStream } from '../../gateway/grpc/call.js'
 import type { GrpcServer } from '../../gateway/grpc/grpc-server.js'
-import { isFromLoopback } from '../../transport/loopback.js'
+import { isFromLoopback } from '../../transport/auth/loopback.js'
 import { hostOf } from '../network/advertise.js'
 import { hostList } from '../network/host-list.js'
 import { hardwareInfo, loadInfo, systemInfo } from './host-info.js'

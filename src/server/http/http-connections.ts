@@ -2,7 +2,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
 import { holderOf } from '../../common/quota.js'
 import { identityOf } from '../../common/roles.js'
-import { endsOf } from '../../transport/ws-network-tls.js'
+import { endsOf } from '../../transport/tls/acceptor.js'
 
 /** A client that pipelines more requests than this without reading the responses is disconnected. */
 const pipelinedMax = 256

@@ -1,7 +1,7 @@
 import { createHash, timingSafeEqual } from 'node:crypto'
 import type { IncomingHttpHeaders } from 'node:http'
 import { roles } from '../../common/roles.js'
-import { isFromLoopback } from '../../transport/loopback.js'
+import { isFromLoopback } from '../../transport/auth/loopback.js'
 
 /**
  * Why the sender of an HTTP request may do more than read: it is on this machine or an admin host (`loopback`), has the status

@@ -5,7 +5,7 @@ import {
 import { homedir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { shellWord } from '../../common/shell.js'
-import type { ClusterSecret } from '../../transport/handshake.js'
+import type { ClusterSecret } from '../../transport/auth/handshake.js'
 import { isCode, syncFolder } from '../data/files.js'
 import { isPrivateMode } from '../data/secret-mode.js'
 import { readText } from '../data/text-file.js'

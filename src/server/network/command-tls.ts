@@ -1,4 +1,4 @@
-import { TlsConfigError, TlsCredentials } from '../../transport/ws-network-credentials.js'
+import { TlsConfigError, TlsCredentials } from '../../transport/tls/credentials.js'
 import { StartupError } from '../process/startup-error.js'
 
 /** The CLI keeps its TLS flags in these variables, so the worker processes of `karst bench` and `karst verify` inherit them. */

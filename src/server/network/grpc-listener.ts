@@ -3,8 +3,8 @@ import type { AddressInfo, Socket } from 'node:net'
 import { overQuota, Quota } from '../../common/quota.js'
 import type { Client } from '../../common/quota.js'
 import { identityOf } from '../../common/roles.js'
-import { refuse, tlsHandshakeRecord } from '../../transport/ws-network-tls.js'
-import type { TlsAcceptor } from '../../transport/ws-network-tls.js'
+import { refuse, tlsHandshakeRecord } from '../../transport/tls/acceptor.js'
+import type { TlsAcceptor } from '../../transport/tls/acceptor.js'
 import { hostOf, portOf } from './advertise.js'
 import type { CountedLog } from './counted-log.js'
 import { grpcConnectionsMax, openFilesMax } from '../process/open-files.js'
@@ -52,7 +52,7 @@ export class ConnectionSlots {
   }
 }
 
-/** WebSocket connections may use all of their slots, because their listener has the quotas (transport/admission.ts). */
+/** WebSocket connections may use all of their slots, because their listener has the quotas (transport/incoming/admission.ts). */
 const anyWebSocket: Client = { remote: '', role: 'store' }
 
 type Serve = (socket: Socket) => void

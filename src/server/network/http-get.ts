@@ -1,7 +1,7 @@
 import { get } from 'node:http'
 import type { ClientRequest, RequestOptions } from 'node:http'
 import { get as getTls } from 'node:https'
-import type { TlsCredentials } from '../../transport/ws-network-credentials.js'
+import type { TlsCredentials } from '../../transport/tls/credentials.js'
 import { hostOf } from './advertise.js'
 
 /** A GET to `host:port`, over mutual TLS if there are credentials. */

@@ -1,6 +1,6 @@
 import type { Env } from '../../common/env.js'
-import type { TlsCredentials } from '../../transport/ws-network-credentials.js'
-import { DialNetwork } from '../../transport/ws-network-dial.js'
+import type { TlsCredentials } from '../../transport/tls/credentials.js'
+import { DialNetwork } from '../../transport/sockets/dial.js'
 import type { LogSink } from './logging.js'
 import { RealEnv } from './real-env.js'
 

@@ -1,6 +1,6 @@
 import type { Env } from '../../common/env.js'
-import type { ListenerLimits } from '../../transport/admission.js'
-import { createWsNetwork } from '../../transport/ws-network.js'
+import type { ListenerLimits } from '../../transport/incoming/admission.js'
+import { createWsNetwork } from '../../transport/sockets/ws-network.js'
 import type { TlsSettings } from '../config/security-fields.js'
 import { NodeTls } from '../network/node-tls.js'
 import { bootClock } from './boot-clock.js'

@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs'
 import type { Env } from '../../common/env.js'
-import type { ListenerLimits } from '../../transport/admission.js'
+import type { ListenerLimits } from '../../transport/incoming/admission.js'
 import { StartupError } from './startup-error.js'
 
 /** Table files hold at most this share of the limit (native/engine/table_files.h). The others are opened for each read. */

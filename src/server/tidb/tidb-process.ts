@@ -5,7 +5,7 @@ import { accessSync, closeSync, constants, mkdirSync, openSync, readFileSync, st
 import type { IncomingMessage } from 'node:http'
 import { join, resolve } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { TlsCredentials } from '../../transport/ws-network-credentials.js'
+import { TlsCredentials } from '../../transport/tls/credentials.js'
 import { httpGet } from '../network/http-get.js'
 import { loopbackPorts } from '../network/loopback-ports.js'
 import type { CertificateFiles } from '../network/test-authority.js'

@@ -1,5 +1,5 @@
 import { composeTs } from '../../common/ids.js'
-import { openChannel } from '../../transport/rpc-channel.js'
+import { openChannel } from '../../transport/outgoing/rpc-channel.js'
 import type { RpcChannel } from '../../transport/api.js'
 import { protocolVersion } from '../../wire/messages.js'
 import type { Hello } from '../../wire/messages.js'

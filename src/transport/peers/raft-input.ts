@@ -1,7 +1,7 @@
 import type { FrameError, FrameReader } from '../../wire/frame.js'
 import type { Hello } from '../../wire/messages.js'
-import { raftMistake } from '../access.js'
-import type { ServerParts } from '../server-parts.js'
+import { raftMistake } from '../auth/access.js'
+import type { ServerParts } from '../incoming/server-parts.js'
 
 type Parts = Pick<ServerParts<never>, 'onRaft' | 'counters' | 'decoder'>
 

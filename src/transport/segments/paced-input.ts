@@ -2,9 +2,9 @@ import type { FrameError, FrameReader } from '../../wire/frame.js'
 import type { FrameWriter } from '../../wire/frame-writer.js'
 import { PacingKind, ReceiptFlag, SegmentFlag, encodeReceipt } from '../../wire/segments.js'
 import { transportLimits } from '../limits.js'
-import type { ServerParts } from '../server-parts.js'
-import type { Stall } from '../stall.js'
-import type { Unfinished } from '../unfinished.js'
+import type { ServerParts } from '../incoming/server-parts.js'
+import type { Stall } from '../memory/stall.js'
+import type { Unfinished } from '../memory/partial-frames.js'
 import { SegmentReceiver } from './segment-receiver.js'
 
 type Parts = Omit<ServerParts<never>, 'onDirty' | 'onClosed'>

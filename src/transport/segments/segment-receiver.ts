@@ -4,7 +4,7 @@ import type { FrameError } from '../../wire/frame.js'
 import { PacingKind, SegmentFlag, segmentBytesMax } from '../../wire/segments.js'
 import { FrameJoiner } from '../frame-joiner.js'
 import type { FrameSink, JoinerParts } from '../frame-joiner.js'
-import type { Unfinished } from '../unfinished.js'
+import type { Unfinished } from '../memory/partial-frames.js'
 import type { Compression, Decompressor } from './compression.js'
 
 const damaged = (what: string): FrameError => ({ kind: 'BadBody', path: `Segment: ${what}` })

@@ -1,4 +1,4 @@
-import type { AbortWatch } from '../../transport/abort-watch.js'
+import type { AbortWatch } from '../../transport/outgoing/abort-watch.js'
 import type { ReadFrom } from '../../client/arguments.js'
 import { openRouter } from '../../client/router.js'
 import type { Router } from '../../client/router.js'

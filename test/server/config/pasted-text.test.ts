@@ -4,7 +4,7 @@ import t from 'tap'
 import { readPlacement } from '../../../src/cli/ctl/placement-input.js'
 import { readToml } from '../../../src/server/config/toml.js'
 import { TestAuthority } from '../../../src/server/network/test-authority.js'
-import { TlsCredentials } from '../../../src/transport/ws-network-credentials.js'
+import { TlsCredentials } from '../../../src/transport/tls/credentials.js'
 import { folder } from '../../cli/kit.js'
 
 const home = folder(t)

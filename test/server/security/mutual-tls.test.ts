@@ -17,7 +17,7 @@ import type { CertificateFiles } from '../../../src/server/network/test-authorit
 import { openClientEnv } from '../../../src/server/process/client-env.js'
 import { noLog } from '../../../src/server/process/logging.js'
 import type { RpcChannel } from '../../../src/transport/api.js'
-import { openChannel } from '../../../src/transport/rpc-channel.js'
+import { openChannel } from '../../../src/transport/outgoing/rpc-channel.js'
 import { patienceMs, waitFor } from '../../../src/verify/waiting.js'
 import type { Hello } from '../../../src/wire/messages.js'
 import { folder } from '../../cli/kit.js'

@@ -1,4 +1,4 @@
-import { addressOn } from '../../../gateway/key-view.js'
+import { addressOn } from '../../../gateway/keys/key-view.js'
 import type { RegionRecord } from '../../../pd/core/region-record.js'
 import type { Rates } from '../../../pd/core/flows.js'
 import type { StoreMeta } from '../../../wire/messages.js'

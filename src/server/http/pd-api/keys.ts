@@ -1,8 +1,8 @@
 import { emptyBytes } from '../../../common/bytes.js'
 import type { StoreId } from '../../../common/ids.js'
-import type { BareKeys } from '../../../gateway/bare-keys.js'
-import { bareKeysOf, viewOf } from '../../../gateway/key-view.js'
-import type { Port } from '../../../gateway/key-view.js'
+import type { BareKeys } from '../../../gateway/keys/v1-keys.js'
+import { bareKeysOf, viewOf } from '../../../gateway/keys/key-view.js'
+import type { Port } from '../../../gateway/keys/key-view.js'
 import { keyBytes, keyText } from '../../../pd/core/key-text.js'
 import type { StoreMeta } from '../../../wire/messages.js'
 
@@ -19,7 +19,7 @@ export const overlaps = (left: KeyRange, right: KeyRange): boolean =>
 
 export const hexOf = (text: string): string => Buffer.from(text, 'latin1').toString('hex').toUpperCase()
 
-/** Region boundaries as TiKV's clients see them over gRPC: engine keys, except with API version 1 (gateway/bare-keys.ts). */
+/** Region boundaries as TiKV's clients see them over gRPC: engine keys, except with API version 1 (gateway/keys/v1-keys.ts). */
 export class ClientKeys {
   readonly #bare: BareKeys | undefined
   /** All keys of the view. */

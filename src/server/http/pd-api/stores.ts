@@ -1,6 +1,6 @@
 import { listText } from '../../../common/error-text.js'
 import { labelOf } from '../../../common/labels.js'
-import { addressOn } from '../../../gateway/key-view.js'
+import { addressOn } from '../../../gateway/keys/key-view.js'
 import { storeLimitMax } from '../../../pd/core/schedule/config.js'
 import { isOwnLabel } from '../../../pd/core/store-labels.js'
 import { schedulingStatus } from '../../../pd/scheduling/schedule-views.js'

@@ -1,0 +1,99 @@
+import type { Connection, ConnectionHandler, Env } from '../../common/env.js'
+import type { Identity } from '../../common/roles.js'
+import type { Admission, Standing } from './admission.js'
+import { transportLimits } from '../limits.js'
+
+/** A WebSocket close reason holds at most 123 bytes. */
+const reasonCharsMax = 120
+/** The limit on pongs queued for a connection that has not read the earlier ones. */
+const unreadPongBytesMax = 64 << 10
+
+/** The library's socket under an accepted connection: uWebSockets.js or `ws`. It must not be used after it has reported its close. */
+export interface LowerSocket {
+  send(bytes: Uint8Array): void
+  bufferedBytes(): number
+  /** Closes the socket, and sends the reason if the other side is still reading. */
+  end(code: number, reason: string): void
+  pause?(isPaused: boolean): void
+}
+
+/** An accepted connection, independent of the WebSocket library. Its handler gets exactly one `onClose`. */
+export class AcceptedSocket implements Connection {
+  handler: ConnectionHandler | undefined
+  isLocal = false
+  identity: Identity | undefined
+  /** Frees the large-message slot of this connection, if it has one. */
+  freeSlot: (() => void) | undefined
+  #standing: Standing = 'stranger'
+  readonly #env: Env
+  readonly #admission: Admission
+  readonly #address: string
+  #socket: LowerSocket | undefined
+  #isEnded = false
+  #unreadPongBytes = 0
+  /** Defined only if the underlying socket can pause. */
+  readonly pause?: (isPaused: boolean) => void
+
+  constructor(env: Env, socket: LowerSocket, admission: Admission, address: string, readonly remote: string) {
+    this.#env = env
+    this.#admission = admission
+    this.#address = address
+    this.#socket = socket
+    if (socket.pause !== undefined) this.pause = isPaused => { this.#socket?.pause?.(isPaused) }
+  }
+
+  send(bytes: Uint8Array): boolean {
+    if (this.#isEnded || this.#socket === undefined) return false
+    this.#socket.send(bytes)
+    return true
+  }
+
+  bufferedBytes(): number { return this.#socket?.bufferedBytes() ?? 0 }
+
+  admit(isPeer: boolean): void {
+    if (this.#isEnded || this.#standing !== 'stranger') return
+    this.#standing = this.#admission.admit(this.#address, isPeer ? 'peer' : 'client')
+    if (this.#standing === 'refused') this.#end(1013, 'too many connections')
+    // An authenticated node is trusted with memory, and must not keep a slot from a client.
+    if (isPeer) this.freeSlot?.()
+  }
+
+  close(reason: string): void { this.#end(1000, reason) }
+
+  #end(code: number, reason: string): void {
+    if (this.#isEnded) return
+    this.#isEnded = true
+    this.#socket?.end(code, reason.substring(0, reasonCharsMax))
+    this.#env.defer(() => this.handler?.onClose(reason))
+  }
+
+  // ---- events from the underlying socket
+
+  /** @param message borrowed */
+  onMessage(message: Uint8Array, isBinary: boolean): void {
+    if (this.#isEnded) return
+    if (!isBinary) return this.#end(1003, 'binary messages only')
+    const { pieceBytesMax } = transportLimits
+    if (this.#standing !== 'stranger' || message.length <= pieceBytesMax) return this.handler?.onMessage(message)
+    // Requests may follow Hello in the same message. Hello is delivered first, so that they do not count against hello-size.
+    this.handler?.onMessage(message.subarray(0, pieceBytesMax))
+    if (!this.#isEnded) this.handler?.onMessage(message.subarray(pieceBytesMax))
+  }
+
+  /** Called after a pong was queued. Nothing else limits unread pongs, so count them here. */
+  onPing(bytes: number): void {
+    this.#unreadPongBytes = this.bufferedBytes() === 0 ? 0 : this.#unreadPongBytes + bytes + 2
+    if (this.#unreadPongBytes > unreadPongBytesMax) this.#end(1008, 'pongs are not being read')
+  }
+
+  onDrain(): void { if (!this.#isEnded) this.handler?.onDrain?.() }
+
+  onGone(reason: string): void {
+    this.#admission.goes(this.#address, this.#standing)
+    this.freeSlot?.()
+    this.#socket = undefined
+    if (this.#isEnded) return
+    this.#isEnded = true
+    this.handler?.onClose(reason)
+  }
+}

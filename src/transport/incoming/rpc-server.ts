@@ -1,0 +1,225 @@
+import { ByteSlab } from '../../common/byte-slab.js'
+import type { Env, Listener, LogFields, Network, Timer } from '../../common/env.js'
+import { Quota } from '../../common/quota.js'
+import { FrameDecoder } from '../../wire/codec.js'
+import { features } from '../../wire/features.js'
+import { frameErrorKinds } from '../../wire/frame.js'
+import type { Hello, RaftEnvelope } from '../../wire/messages.js'
+import { Framing } from '../../wire/segments.js'
+import { ResponseMemory } from '../memory/response-memory.js'
+import type { RpcHandlers } from '../api.js'
+import type { Incarnations } from '../auth/incarnations.js'
+import { Counters } from '../counters.js'
+import type { ClusterSecret } from '../auth/handshake.js'
+import { defaultBudgets, transportLimits } from '../limits.js'
+import type { ServerBudgets } from '../limits.js'
+import type { Compression } from '../segments/compression.js'
+import { ServerConnection } from './server-connection.js'
+import { damageCounter } from './server-parts.js'
+import type { ServerParts } from './server-parts.js'
+import { Tunnels } from './tunnel.js'
+import { Turns } from './turns.js'
+import { UnfinishedFrames } from '../memory/partial-frames.js'
+import { WorkClock } from './work-clock.js'
+import { WriterPool } from '../memory/writer-pool.js'
+
+export interface RpcServerOptions {
+  readonly env: Env
+  /** `host:port`; port 0 picks a free port. */
+  readonly address: string
+  /** Default: the network of `env`. */
+  readonly network?: Pick<Network, 'listen'> | undefined
+  /** Called for every connection, because the cluster id may become known later. */
+  readonly hello: () => Hello
+  /** Stores and PD members that connect must prove that they know it. */
+  readonly secret: ClusterSecret
+  /** For nodes that peers of their own role connect to. One instance serves all of a node's listeners and outgoing links. */
+  readonly bearers?: Incarnations | undefined
+  readonly handlers: RpcHandlers
+  /** Receives Raft messages from other nodes; the bytes are owned. Without it, Raft frames are refused. */
+  readonly onRaft?: ((envelope: RaftEnvelope) => void) | undefined
+  readonly budgets?: ServerBudgets | undefined
+  /** Lets other nodes send compressed segments. */
+  readonly compression?: Compression | undefined
+  /** Whether this node's Raft entries are queued for a slow link, and moving. Clients then extend their attempts. */
+  readonly isReplicating?: (() => boolean) | undefined
+  /** Whether a client's connection may be relayed to this address. Default: to none. */
+  readonly forwardsTo?: ((address: string) => boolean) | undefined
+}
+
+export interface RpcServer {
+  /** The bound address, with the actual port if port 0 was requested. */
+  readonly address: string
+  metrics(): Record<string, number>
+  /** Stops listening and closes all connections. */
+  close(): void
+}
+
+/** Starts an RPC server. Rejects if the address is in use or malformed. */
+export async function listenRpc(options: RpcServerOptions): Promise<RpcServer> {
+  const server = new Server(options)
+  await server.listen(options.network ?? options.env.network, options.address)
+  return server
+}
+
+const counterNames = [
+  'transport_connections_accepted_total', 'transport_requests_total', 'transport_raft_envelopes_received_total',
+  'transport_hello_mismatches_total', 'transport_slow_clients_total', 'transport_busy_answers_total',
+  'transport_cancelled_requests_total', 'transport_denied_requests_total', 'transport_received_bytes_total', 'transport_sent_bytes_total',
+  'transport_overrun_connections_total', 'transport_forged_proofs_total', 'transport_unfinished_connections_total',
+  'transport_receipts_sent_total',
+]
+
+const warningMsMin = 1_000
+/** The same refusal is logged again after this time. At most `refusalsMax` different ones are remembered. */
+const refusalAgainMs = 60_000
+const refusalsMax = 64
+
+/** Always announces the `pieces` feature, because this server reassembles frames whatever the node's own Hello says. */
+const joining = (hello: Hello, framing: number): Hello => ({ framing, ...hello, features: (hello.features ?? 0n) | features.pieces })
+
+class Server implements RpcServer {
+  readonly #env: Env
+  readonly #parts: ServerParts<ServerConnection>
+  readonly #counters = new Counters(...counterNames, ...frameErrorKinds.map(damageCounter))
+  readonly #connections = new Set<ServerConnection>()
+  #dirty: ServerConnection[] = []
+  readonly #turns: Turns
+  readonly #room: ResponseMemory
+  readonly #held = { inboxBytes: 0 }
+  readonly #unfinished: UnfinishedFrames
+  #listener: Listener | undefined
+  #beatTimer: Timer | undefined
+  #needsRoomUntilMs = -Infinity
+  #isClosed = false
+  #warnedAtMs = -Infinity
+  #unsaid = 0
+  /** The time at which each reason for refusing a connection was last logged. */
+  readonly #refusals = new Map<string, number>()
+
+  constructor(options: RpcServerOptions) {
+    this.#env = options.env
+    const budgets = options.budgets ?? defaultBudgets
+    this.#room = new ResponseMemory({ bytesMax: budgets.answerBytesMax, shareBytesMax: transportLimits.unreadBytesBusy })
+    this.#unfinished = new UnfinishedFrames({ bytesMax: budgets.unfinishedBytesMax, msMax: budgets.unfinishedMsMax })
+    this.#turns = new Turns(options.env, () => { this.#armBeat() })
+    const { compression, isReplicating = () => false } = options
+    const framing = Framing.Segments | (compression === undefined ? 0 : Framing.Zstd)
+    this.#parts = {
+      env: options.env, hello: () => joining(options.hello(), framing), secret: options.secret, bearers: options.bearers,
+      handlers: options.handlers, compression, isReplicating,
+      onRaft: options.onRaft, budgets, counters: this.#counters, turns: this.#turns, room: this.#room, held: this.#held,
+      tunnels: new Tunnels(options.env, options.forwardsTo ?? (() => false)),
+      unfinished: this.#unfinished, requests: new Quota(budgets.requestBytesMax),
+      slab: new ByteSlab(), decoder: new FrameDecoder(), writers: new WriterPool(), work: new WorkClock(options.env.clock),
+      warn: (event, fields) => this.#warn(event, fields),
+      awaitRest: () => {
+        this.#unfinished.makeRoom()
+        this.#armBeat()
+      },
+      watch: () => { this.#armBeat() },
+      needRoom: () => {
+        this.#needsRoomUntilMs = options.env.clock.monotonicMs() + 2 * transportLimits.stalledMsMax
+        this.#armBeat()
+      },
+      onDirty: connection => this.#onDirty(connection),
+      onClosed: connection => { this.#connections.delete(connection) },
+    }
+  }
+
+  get address(): string { return this.#listener?.address ?? '' }
+
+  async listen(network: Pick<Network, 'listen'>, address: string): Promise<void> {
+    this.#listener = await network.listen(address, connection => {
+      this.#counters.add('transport_connections_accepted_total')
+      const accepted = new ServerConnection(this.#parts, connection)
+      this.#connections.add(accepted)
+      if (this.#isClosed) accepted.close('the server is closed')
+      return accepted
+    })
+  }
+
+  metrics(): Record<string, number> {
+    const { budgets } = this.#parts
+    let requests = 0
+    let unreadBytes = 0
+    let waitingReads = 0
+    for (const connection of this.#connections) {
+      requests += connection.inFlight
+      unreadBytes += connection.bufferedBytes()
+      waitingReads += connection.waitingReads
+    }
+    return {
+      ...this.#counters.read(), ...this.#parts.tunnels.metrics(), transport_connections: this.#connections.size,
+      transport_requests_in_flight: requests, transport_unread_bytes: unreadBytes,
+      transport_waiting_reads: waitingReads, transport_waiting_connections: this.#turns.waiting,
+      transport_answer_bytes: this.#room.heldBytes, transport_inbox_bytes: this.#held.inboxBytes,
+      transport_request_bytes: this.#parts.requests.total, transport_unfinished_bytes: this.#unfinished.bytes,
+      'memory_budget_bytes{of="transport_answer_bytes"}': budgets.answerBytesMax,
+      'memory_budget_bytes{of="transport_inbox_bytes"}': budgets.inboxBytesMax,
+      'memory_budget_bytes{of="transport_request_bytes"}': budgets.requestBytesMax,
+      'memory_budget_bytes{of="transport_unfinished_bytes"}': budgets.unfinishedBytesMax,
+    }
+  }
+
+  close(): void {
+    if (this.#isClosed) return
+    this.#isClosed = true
+    this.#beatTimer?.cancel()
+    for (const connection of this.#connections) {
+      connection.flush()
+      connection.close('the server is closed')
+    }
+    this.#connections.clear()
+    this.#listener?.close()
+  }
+
+  /** Logs at most one line a second, because unauthenticated clients can send damaged frames at any rate. Counters record the rest. */
+  #warn(event: string, fields: LogFields): void {
+    const nowMs = this.#env.clock.monotonicMs()
+    if (event.startsWith('transport.refuse') && this.#wasSaid(`${event} ${String(fields.reason)}`, nowMs)) return
+    if (nowMs - this.#warnedAtMs < warningMsMin) {
+      this.#unsaid++
+      return
+    }
+    this.#env.log('warn', event, this.#unsaid === 0 ? fields : { ...fields, unsaid: this.#unsaid })
+    this.#warnedAtMs = nowMs
+    this.#unsaid = 0
+  }
+
+  /** Suppresses repeats of one refusal, because incompatible nodes keep redialling. */
+  #wasSaid(words: string, nowMs: number): boolean {
+    if (nowMs - (this.#refusals.get(words) ?? -Infinity) < refusalAgainMs) return true
+    if (this.#refusals.size >= refusalsMax) this.#refusals.clear()
+    this.#refusals.set(words, nowMs)
+    return false
+  }
+
+  /** Schedules one flush for all connections that have responses in this event-loop iteration. */
+  #onDirty(connection: ServerConnection): void {
+    if (this.#dirty.push(connection) === 1) this.#env.defer(this.#flush)
+  }
+
+  readonly #flush = (): void => {
+    const dirty = this.#dirty
+    this.#dirty = []
+    for (let i = 0; i < dirty.length; i++) dirty[i]!.flush()
+    this.#turns.ended()
+  }
+
+  /** Checks periodically for stalled clients while large reads wait or connections are paused, and for expired incomplete frames. */
+  #armBeat(): void {
+    if (this.#isClosed || this.#beatTimer !== undefined) return
+    this.#beatTimer = this.#env.setTimer(transportLimits.beatMs, () => {
+      this.#beatTimer = undefined
+      const needsRoom = this.#turns.isLargeBlocked || this.#env.clock.monotonicMs() < this.#needsRoomUntilMs
+      let isPaused = false
+      for (const connection of [...this.#connections]) {
+        connection.beat(needsRoom)
+        isPaused ||= connection.isPaused
+      }
+      this.#unfinished.expire(this.#env.clock.monotonicMs())
+      if (needsRoom || isPaused || this.#unfinished.count > 0) this.#armBeat()
+    })
+  }
+}

@@ -1,0 +1,68 @@
+import type { Client, Share } from '../../common/quota.js'
+import { transportLimits } from '../limits.js'
+import type { ServerParts } from '../incoming/server-parts.js'
+
+type Budgets = Pick<ServerParts<never>, 'room' | 'requests' | 'needRoom'>
+
+/** One connection's part of the server's memory for requests and responses. */
+// hot path: bench/micro/transport.ts
+export class ConnectionMemory {
+  readonly #budgets: Budgets
+  /** Set when the client is known. Until then it can make no request. */
+  #requests: Share | undefined
+  #responses: Share | undefined
+  /** For responses that are being made. */
+  #reservedBytes = 0
+  unreadBytes = 0
+
+  constructor(budgets: Budgets) { this.#budgets = budgets }
+
+  admit(client: Client): void {
+    this.#requests = this.#budgets.requests.open(client)
+    this.#responses = this.#budgets.room.open(client)
+    this.#responses?.change(this.unreadBytes)
+  }
+
+  /** Requests stay counted until they are answered, also after the connection has closed. */
+  changeRequests(bytes: number): void { this.#requests?.change(bytes) }
+
+  /** Why a request must not begin. @param writtenBytes  responses that have not been sent yet */
+  busyReason(frameBytes: number, writtenBytes: number): string | undefined {
+    const unreadBytes = this.unreadBytes + writtenBytes
+    if (unreadBytes > transportLimits.unreadBytesBusy) return 'responses are not being read'
+    if (unreadBytes > transportLimits.unreadBytesBusyWhenFull && this.#budgets.room.isFull) return 'responses are unread while others wait'
+    return this.#requests?.allows(frameBytes) === false ? 'too many bytes of requests in flight' : undefined
+  }
+
+  /** Whether a response must go without its values. @param bytes  of those for which nothing was reserved */
+  isOutOfRoom(bytes: number): boolean {
+    if (this.unreadBytes > 2 * transportLimits.unreadBytesBusy) return true
+    if (bytes <= transportLimits.unreadBytesBusyWhenFull || !this.#budgets.room.isOverrun(this.#responses)) return false
+    this.#budgets.needRoom()
+    return true
+  }
+
+  reserve(bytes: number): boolean {
+    if (!this.#budgets.room.tryTake(this.#reservedBytes + this.unreadBytes, bytes, this.#responses)) return false
+    this.#reservedBytes += bytes
+    return true
+  }
+
+  unreserve(bytes: number): void {
+    this.#reservedBytes -= bytes
+    this.#budgets.room.change(-bytes, this.#responses)
+  }
+
+  setUnread(bytes: number): void {
+    if (bytes === this.unreadBytes) return
+    this.#budgets.room.change(bytes - this.unreadBytes, this.#responses)
+    this.unreadBytes = bytes
+  }
+
+  close(): void {
+    this.unreserve(this.#reservedBytes)
+    this.setUnread(0)
+    this.#requests?.close()
+    this.#responses?.close()
+  }
+}

@@ -1,0 +1,27 @@
+import { msAtMinimumRate } from '../../common/minimum-rate.js'
+import { transportLimits } from '../limits.js'
+
+/**
+ * Measures how far a connection's reading of its responses has fallen behind the minimum rate. It counts checks, so a local pause is
+ * not held against the client.
+ */
+export class Stall {
+  /**
+   * The client's own count of the bytes that it has read. A socket shows progress only in steps of megabytes. A false count gains
+   * nothing, because it is capped at what was sent: the client could as well have read at that rate.
+   */
+  reportedBytes = 0
+  #readBytes = 0
+  #behindMs = 0
+
+  /** Call it once per check interval. @returns the length of the stall in ms */
+  look(sentBytes: number, unreadBytes: number): number {
+    const [takenBytes, reportedBytes] = [sentBytes - unreadBytes, Math.min(this.reportedBytes, sentBytes)]
+    // The two advance separately, because the kernel takes far more than the client has read.
+    const readBytes = takenBytes + reportedBytes
+    const lostMs = transportLimits.beatMs - msAtMinimumRate(readBytes - this.#readBytes)
+    this.#behindMs = unreadBytes === 0 ? 0 : Math.max(0, this.#behindMs + lostMs)
+    this.#readBytes = readBytes
+    return this.#behindMs
+  }
+}

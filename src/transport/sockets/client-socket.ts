@@ -1,0 +1,201 @@
+import { Buffer } from 'node:buffer'
+import { createHash } from 'node:crypto'
+import { connect } from 'node:net'
+import type { Socket } from 'node:net'
+import { connect as connectTls } from 'node:tls'
+import type { TLSSocket } from 'node:tls'
+import type { Connection, ConnectionHandler, Env } from '../../common/env.js'
+import { formatAddress } from '../address.js'
+import type { HostAndPort } from '../address.js'
+import { maxMessageHeader } from '../memory/large-messages.js'
+import { transportLimits } from '../limits.js'
+import type { TlsCredentials } from '../tls/credentials.js'
+import { dialProblem, refusalHeader, serverProblem } from '../tls/tls-errors.js'
+import { descriptorOf, sendAtOnce } from './direct-write.js'
+import { controlToServer, messagesToServer } from './ws-message.js'
+import { MessageReader } from './ws-reader.js'
+import type { MessageSink } from './ws-reader.js'
+
+/** A server that does not respond to a close frame within this time is disconnected. */
+const closeMsMax = 500
+/** A WebSocket close reason holds at most 123 bytes. */
+const reasonCharsMax = 40
+const answerBytesMax = 16 << 10
+const refusalPattern = new RegExp(`^${refusalHeader}: *([ -~]+)`, 'im')
+const websocketGuid = '258EAFA5-E914-47DA-95CA-C5AB0DC85B11'
+
+/**
+ * An outgoing connection: a WebSocket client on a TCP or TLS socket. It is not a library's, so that it controls its read buffer
+ * (ws-reader.ts). The handler gets one `onClose`: from the socket, or asynchronously after close().
+ */
+export class DialledSocket implements Connection, MessageSink {
+  readonly #env: Env
+  readonly #handler: ConnectionHandler
+  readonly #onGone: () => void
+  readonly #reader = new MessageReader(this)
+  readonly isGiving = true
+  #tcp: Socket | undefined
+  #isOpen = false
+  #isClosing = false
+  #pieceBytesMax: number = transportLimits.pieceBytesMax
+  #lastError = ''
+  #isEnded = false
+
+  constructor(env: Env, readonly remote: string, handler: ConnectionHandler, onGone: () => void) {
+    this.#env = env
+    this.#handler = handler
+    this.#onGone = onGone
+  }
+
+  /** Connects without a timeout, because the caller has its own (link.ts). */
+  dial(place: HostAndPort, tls?: TlsCredentials): void {
+    const key = Buffer.from(Array.from({ length: 16 }, () => this.#env.random.below(256))).toString('base64')
+    const accept = createHash('sha1').update(key + websocketGuid).digest('base64')
+    let isVerified = tls === undefined
+    const options = {
+      ...place, noDelay: true,
+      onread: {
+        buffer: () => this.#reader.free,
+        callback: (bytes: number) => {
+          if (!isVerified) return true
+          this.#reader.take(bytes)
+          if (this.#isOpen || this.#hasAgreed(accept)) this.#read()
+          return true
+        },
+      },
+    }
+    // Node.js would drop a server that fails verification without an alert, and the server could not log the cause.
+    const socket = tls === undefined ? connect(options)
+      : connectTls({ ...options, ...tls.dialOptions(place.host), rejectUnauthorized: false }).setNoDelay(true)
+    this.#tcp = socket
+    if (tls !== undefined) socket.on('connect', () => { this.#progress() })
+    socket.on(tls === undefined ? 'connect' : 'secureConnect', () => {
+      const problem = isVerified ? undefined : serverProblem(socket as TLSSocket, place.host)
+      if (problem !== undefined) return this.#rejectServer(socket, problem)
+      isVerified = true
+      this.#progress()
+      socket.write(`GET / HTTP/1.1\r\nHost: ${formatAddress(place)}\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n`
+        + `Sec-WebSocket-Key: ${key}\r\nSec-WebSocket-Version: 13\r\n${maxMessageHeader}: ${transportLimits.pieceBytesMax}\r\n\r\n`)
+    })
+    socket.on('drain', () => { if (!this.#isEnded) this.#handler.onDrain?.() })
+    socket.on('error', error => { this.#lastError ||= dialProblem(error) })
+    socket.on('close', () => {
+      this.#onGone()
+      this.#end(this.#lastError || 'closed with code 1006')
+    })
+  }
+
+  /** The server gets nothing but the reason. */
+  #rejectServer(socket: Socket, problem: string): void {
+    this.#lastError ||= problem
+    socket.end(`${refusalHeader}: ${problem}\r\n`, () => socket.destroy())
+  }
+
+  /** Parses the server's response to the upgrade request. @returns whether the WebSocket is now open */
+  #hasAgreed(accept: string): boolean {
+    const unread = Buffer.from(this.#reader.unread)
+    const end = unread.indexOf('\r\n\r\n')
+    if (end < 0) {
+      if (unread.length > answerBytesMax) this.#fail('not a WebSocket handshake')
+      return false
+    }
+    const answer = unread.toString('latin1', 0, end)
+    const status = /^HTTP\/1\.1 (\d{3})/.exec(answer)?.[1]
+    const refusal = refusalPattern.exec(answer)?.[1]
+    if (refusal !== undefined) this.#fail(refusal)
+    else if (status !== '101') this.#fail(status === undefined ? 'not a WebSocket handshake' : `Unexpected server response: ${status}`)
+    else if (/^sec-websocket-accept: *(\S+)/im.exec(answer)?.[1] !== accept) this.#fail('Invalid Sec-WebSocket-Accept header')
+    else {
+      this.#reader.skip(end + 4)
+      this.#isOpen = true
+      if (!this.#isEnded) this.#handler.onOpen?.()
+    }
+    return this.#isOpen
+  }
+
+  #read(): void {
+    const mistake = this.#reader.read()
+    if (mistake !== undefined) this.#fail(mistake)
+    else if (this.#reader.pendingBytes > 0) this.#progress()
+  }
+
+  #progress(): void { if (!this.#isEnded) this.#handler.onProgress?.(this.#reader.pendingBytes) }
+
+  #fail(reason: string): void {
+    this.#lastError ||= reason
+    this.#tcp?.destroy()
+  }
+
+  send(bytes: Uint8Array): boolean {
+    const tcp = this.#tcp
+    if (this.#isEnded || this.#isClosing || !this.#isOpen || tcp?.writable !== true) return false
+    const fits = bytes.length <= transportLimits.pieceBytesMax
+    const fd = fits && tcp.writableLength === 0 ? descriptorOf(tcp) : -1
+    // Give the socket a copy: the kernel may take the bytes later, and the caller reuses its buffer at once.
+    const unsent = fd < 0 ? messagesToServer(bytes, this.#pieceBytesMax) : sendAtOnce(fd, bytes)
+    if (unsent !== undefined) tcp.write(unsent)
+    return true
+  }
+
+  pause(isPaused: boolean): void {
+    if (isPaused) this.#tcp?.pause()
+    else this.#tcp?.resume()
+  }
+
+  sendWhole(): void { this.#pieceBytesMax = transportLimits.messageBytesMax }
+
+  bufferedBytes(): number { return this.#tcp === undefined || this.#isEnded ? 0 : this.#tcp.writableLength }
+
+  close(reason: string): void {
+    if (this.#isEnded) return
+    this.#endLater(reason)
+    if (this.#isOpen) this.#sayGoodbye(1000, reason.substring(0, reasonCharsMax))
+    else this.#tcp?.destroy()
+  }
+
+  /** Fails the connection without attempting to dial. */
+  refuse(reason: string): void { this.#endLater(reason) }
+
+  /** Destroys the socket without a close handshake, because the network is closing. */
+  terminate(): void {
+    this.#endLater('the network is closed')
+    this.#tcp?.destroy()
+  }
+
+  // ---- MessageSink
+  get isDeaf(): boolean { return this.#isClosing || this.#tcp?.destroyed !== false }
+  onFrames(bytes: Uint8Array): void { if (!this.#isEnded) this.#handler.onMessage(bytes) }
+  /** A server that is not reading gets no more pongs. */
+  onPing(payload: Uint8Array): void {
+    if (this.bufferedBytes() < transportLimits.messageBytesSoft) this.#tcp?.write(controlToServer('pong', payload))
+  }
+
+  onCloseFrame(code: number, reason: string): void {
+    this.#lastError ||= reason || `closed with code ${code}`
+    this.#sayGoodbye(code === 1005 ? 1000 : code, '')
+  }
+
+  #sayGoodbye(code: number, reason: string): void {
+    const tcp = this.#tcp
+    if (this.#isClosing || tcp === undefined) return
+    this.#isClosing = true
+    const text = Buffer.from(`..${reason}`)
+    text.writeUInt16BE(code, 0)
+    tcp.end(controlToServer('close', text))
+    const timer = setTimeout(() => tcp.destroy(), closeMsMax)
+    timer.unref()
+    tcp.once('close', () => { clearTimeout(timer) })
+  }
+
+  #end(reason: string): void {
+    if (this.#isEnded) return
+    this.#isEnded = true
+    this.#handler.onClose(reason)
+  }
+
+  #endLater(reason: string): void {
+    if (this.#isEnded) return
+    this.#isEnded = true
+    this.#env.defer(() => this.#handler.onClose(reason))
+  }
+}

@@ -1,0 +1,165 @@
+import type { Connection, ConnectionHandler, Env, Listener } from '../../common/env.js'
+import type { TemplatedApp, WebSocket, us_listen_socket } from 'uWebSockets.js'
+import { AcceptedSocket } from '../incoming/accepted-socket.js'
+import type { LowerSocket } from '../incoming/accepted-socket.js'
+import { formatAddress } from '../address.js'
+import type { HostAndPort } from '../address.js'
+import { Admission } from '../incoming/admission.js'
+import type { ListenerLimits } from '../incoming/admission.js'
+import { LargeMessageSlots, maxMessageHeader } from '../memory/large-messages.js'
+import { transportLimits } from '../limits.js'
+import { isLocalUpgrade } from '../auth/loopback.js'
+import { openFiles } from './open-files.js'
+import type { Uws } from './server-library.js'
+
+/** Methods that the package's type declarations omit. */
+type App = TemplatedApp & {
+  listen(host: string, port: number, done: (socket: us_listen_socket | false) => void): App
+  /** Closes the listening socket and all connections at once. */
+  close(): App
+}
+
+/** The interval for counting open files: short enough that, at `files` new connections per ms, the limit cannot be passed unnoticed. */
+const filesLookMs = { min: 50, max: 1_000, files: 50 } as const
+/** Listening resumes when the open files fall below this share of the limit. */
+const filesFreeShare = 0.95
+
+interface UserData {
+  accepted: AcceptedSocket | undefined
+  readonly address: string
+  readonly isLocal: boolean
+  readonly freeSlot: (() => void) | undefined
+}
+
+/** With more unread bytes, a socket is closed without a close frame, which would only queue behind them. */
+const politeCloseBytesMax = 1 << 20
+
+/** A listener that uses uWebSockets.js, with one App per address. */
+export class UwsListener implements Listener {
+  readonly #place: HostAndPort
+  readonly #uws: Uws
+  readonly #app: App
+  readonly #onGone: () => void
+  readonly #env: Env
+  readonly #accept: (connection: Connection) => ConnectionHandler
+  readonly #admission: Admission
+  readonly #slots: LargeMessageSlots
+  readonly #limits: ListenerLimits
+  #accepted = 0
+  #isClosed = false
+  #listening: us_listen_socket | undefined
+  #look: NodeJS.Timeout | undefined
+
+  constructor(
+    env: Env, uws: Uws, limits: ListenerLimits, place: HostAndPort, accept: (connection: Connection) => ConnectionHandler,
+    onGone: () => void,
+  ) {
+    this.#admission = new Admission(limits)
+    this.#slots = new LargeMessageSlots(env, limits.largeMessageConnectionsMax)
+    this.#limits = limits
+    this.#env = env
+    this.#uws = uws
+    this.#place = place
+    this.#accept = accept
+    this.#onGone = onGone
+    this.#app = uws.App() as App
+    // The message size limit belongs to a route. Both patterns match every path, and each route yields what belongs to the other.
+    this.#app.ws<UserData>('/*', this.#behavior(false))
+    this.#app.ws<UserData>('/*large', this.#behavior(true))
+  }
+
+  get address(): string { return formatAddress(this.#place) }
+
+  /** @returns false if the address cannot be bound */
+  listen(): boolean {
+    this.#open()
+    const isListening = this.#listening !== undefined
+    if (isListening && this.#limits.filesMax < Infinity) this.#watchFiles()
+    return isListening
+  }
+
+  /** The library calls the callback before `listen` returns. */
+  #open(): void {
+    this.#app.listen(this.#place.host, this.#place.port, socket => { this.#listening = socket === false ? undefined : socket })
+  }
+
+  /** Stops listening while too many files are open. uWebSockets.js accepts connections without asking, and keeps silent ones for 10 s. */
+  #watchFiles(): void {
+    const count = openFiles()
+    if (this.#listening !== undefined && count > this.#limits.filesMax) {
+      this.#uws.us_listen_socket_close(this.#listening)
+      this.#listening = undefined
+      this.#env.log('warn', 'transport.door-shut', { address: this.address, openFiles: count, max: this.#limits.filesMax })
+    } else if (this.#listening === undefined && count < this.#limits.filesMax * filesFreeShare) this.#open()
+    const lookMs = Math.min(Math.max((this.#limits.filesMax - count) / filesLookMs.files, filesLookMs.min), filesLookMs.max)
+    this.#look = setTimeout(() => { this.#watchFiles() }, lookMs).unref()
+  }
+
+  metrics(): Record<string, number> { return { ...this.#admission.metrics(), ...this.#slots.metrics() } }
+
+  close(): void {
+    if (this.#isClosed) return
+    this.#isClosed = true
+    clearTimeout(this.#look)
+    this.#app.close()
+    this.#onGone()
+  }
+
+  #behavior(isLarge: boolean): Parameters<TemplatedApp['ws']>[1] & object {
+    return {
+      compression: this.#uws.DISABLED,
+      maxPayloadLength: isLarge ? transportLimits.messageBytesMax : transportLimits.pieceBytesMax,
+      // Disable the library's limit, which drops messages and would corrupt the stream. karst enforces its own.
+      maxBackpressure: 0,
+      idleTimeout: transportLimits.silentMsMax / 1_000,
+      sendPingsAutomatically: true,
+      upgrade: (response, request, context) => {
+        const announced = request.getHeader(maxMessageHeader)
+        if (this.#slots.wouldGrant(announced) !== isLarge) {
+          request.setYield(true)
+          return
+        }
+        const address = Buffer.from(response.getRemoteAddressAsText()).toString()
+        if (!this.#admission.comes(address)) {
+          response.writeStatus('503 Service Unavailable').writeHeader('retry-after', '1').end('too many connections', true)
+          return
+        }
+        const isLocal = isLocalUpgrade(address, name => request.getHeader(name) !== '')
+        const freeSlot = this.#slots.take(announced, address)
+        response.upgrade({ accepted: undefined, address, isLocal, freeSlot }, request.getHeader('sec-websocket-key'),
+          request.getHeader('sec-websocket-protocol'), request.getHeader('sec-websocket-extensions'), context)
+      },
+      open: ws => this.#onOpen(ws as WebSocket<UserData>),
+      message: (ws, message, isBinary) => acceptedOf(ws).onMessage(new Uint8Array(message), isBinary),
+      ping: (ws, message) => acceptedOf(ws).onPing(message.byteLength),
+      drain: ws => acceptedOf(ws).onDrain(),
+      close: (ws, code, message) => acceptedOf(ws).onGone(Buffer.from(message).toString() || `closed with code ${code}`),
+    }
+  }
+
+  #onOpen(ws: WebSocket<UserData>): void {
+    this.#accepted++
+    const { address, isLocal, freeSlot } = ws.getUserData()
+    const accepted = new AcceptedSocket(this.#env, new UwsSocket(ws), this.#admission, address, `${address}#${this.#accepted}`)
+    accepted.isLocal = isLocal
+    accepted.freeSlot = freeSlot
+    ws.getUserData().accepted = accepted
+    accepted.handler = this.#accept(accepted)
+  }
+}
+
+const acceptedOf = (ws: WebSocket<unknown>): AcceptedSocket => (ws as WebSocket<UserData>).getUserData().accepted!
+
+class UwsSocket implements LowerSocket {
+  readonly #ws: WebSocket<UserData>
+
+  constructor(ws: WebSocket<UserData>) { this.#ws = ws }
+
+  send(bytes: Uint8Array): void { this.#ws.send(bytes, true, false) }
+  bufferedBytes(): number { return this.#ws.getBufferedAmount() }
+
+  end(code: number, reason: string): void {
+    if (this.#ws.getBufferedAmount() <= politeCloseBytesMax) this.#ws.end(code, reason)
+    else this.#ws.close()
+  }
+}

@@ -1,0 +1,210 @@
+import { createServer } from 'node:http'
+import type { IncomingMessage } from 'node:http'
+import { createRequire } from 'node:module'
+import type { Socket } from 'node:net'
+import type { Duplex } from 'node:stream'
+import type { RawData, WebSocket, WebSocketServer } from 'ws'
+import type { Connection, ConnectionHandler, Env, Listener } from '../../common/env.js'
+import { isLimited, overQuota, Quota } from '../../common/quota.js'
+import { identityOf } from '../../common/roles.js'
+import { AcceptedSocket } from '../incoming/accepted-socket.js'
+import type { LowerSocket } from '../incoming/accepted-socket.js'
+import { formatAddress } from '../address.js'
+import type { HostAndPort } from '../address.js'
+import { Admission, provingMax } from '../incoming/admission.js'
+import type { ListenerLimits } from '../incoming/admission.js'
+import { LargeMessageSlots, maxMessageHeader } from '../memory/large-messages.js'
+import { transportLimits } from '../limits.js'
+import { isLocalUpgrade } from '../auth/loopback.js'
+import { refusalHeader } from '../tls/tls-errors.js'
+import type { TlsAcceptor } from '../tls/acceptor.js'
+import { messageToClient } from './ws-message.js'
+
+/** Loaded on first use: a store on uWebSockets.js never needs it. */
+const library = () => createRequire(import.meta.url)('ws') as { readonly WebSocketServer: typeof WebSocketServer }
+
+/** A client that does not respond to a close frame within this time is disconnected. */
+const closeMsMax = 500
+const upgradeHeaderBytesMax = 8 << 10
+const beatMs = 1_000
+/** A connection is pinged after half of the time for which it may be silent. */
+const pingMs = transportLimits.silentMsMax / 2
+
+const upgrader = (maxPayload: number): WebSocketServer => new (library().WebSocketServer)({
+  noServer: true, clientTracking: false, perMessageDeflate: false, skipUTF8Validation: true, autoPong: false, maxPayload,
+})
+
+interface Upgraded {
+  readonly address: string
+  /** What Admission counts it under. */
+  readonly origin: string
+  readonly isLocal: boolean
+  readonly freeSlot: (() => void) | undefined
+}
+
+/** A listener that uses the `ws` package on node:http. */
+export class WsListener implements Listener {
+  readonly #env: Env
+  readonly #place: HostAndPort
+  readonly #accept: (connection: Connection) => ConnectionHandler
+  readonly #onGone: () => void
+  readonly #admission: Admission
+  /** For certificates below admin. Admission limits everybody by address. */
+  readonly #quota: Quota
+  readonly #sockets = new Set<WsSocket>()
+  readonly #http = createServer({ maxHeaderSize: upgradeHeaderBytesMax, connectionsCheckingInterval: beatMs }, (request, response) => {
+    response.writeHead(426, { connection: 'close', upgrade: 'websocket' }).end('this port speaks karst, over WebSocket\n')
+  })
+  readonly #slots: LargeMessageSlots
+  readonly #small = upgrader(transportLimits.pieceBytesMax)
+  readonly #large = upgrader(transportLimits.messageBytesMax)
+  #accepted = 0
+  #beat: NodeJS.Timeout | undefined
+
+  constructor(
+    env: Env, limits: ListenerLimits, place: HostAndPort, accept: (connection: Connection) => ConnectionHandler, onGone: () => void,
+    tls?: TlsAcceptor,
+  ) {
+    tls?.protect(this.#http)
+    this.#env = env
+    this.#admission = new Admission(limits)
+    this.#quota = new Quota(limits.connectionsMax)
+    this.#slots = new LargeMessageSlots(env, limits.largeMessageConnectionsMax)
+    this.#place = place
+    this.#accept = accept
+    this.#onGone = onGone
+    // This also limits the connections that have not requested an upgrade yet.
+    this.#http.maxConnections = limits.connectionsMax + provingMax
+    this.#http.headersTimeout = this.#http.requestTimeout = transportLimits.handshakeMsMax
+    this.#http.on('upgrade', (request, socket, head) => { this.#onUpgrade(request, socket, head) })
+  }
+
+  get address(): string { return formatAddress(this.#place) }
+
+  /** @returns false if the address cannot be bound */
+  listen(): Promise<boolean> {
+    return new Promise(resolve => {
+      this.#http.once('error', () => resolve(false))
+      this.#http.listen({ host: this.#place.host, port: this.#place.port, exclusive: true }, () => resolve(true))
+    })
+  }
+
+  /** Instead of `listen`: takes a connection from a listener that serves several protocols, with the whole upgrade request unread. */
+  accept(socket: Socket): void { this.#http.emit('connection', socket) }
+
+  metrics(): Record<string, number> { return { ...this.#admission.metrics(), ...this.#slots.metrics() } }
+
+  close(): void {
+    clearInterval(this.#beat)
+    this.#http.close()
+    this.#http.closeAllConnections()
+    for (const socket of this.#sockets) socket.terminate()
+    this.#onGone()
+  }
+
+  #onUpgrade(request: IncomingMessage, duplex: Duplex, head: Buffer): void {
+    const tcp = duplex as Socket
+    const address = tcp.remoteAddress ?? ''
+    const client = { remote: address, identity: identityOf(tcp) }
+    // Certificates on one host do not use up each other's connections.
+    const origin = isLimited(client) ? `${address} ${client.identity!.commonName}` : address
+    tcp.on('error', () => tcp.destroy())
+    const turnAway = (reason: string): void => {
+      const header = `${refusalHeader}: ${reason.replace(/[^ -~]/g, '?')}`
+      tcp.end(`HTTP/1.1 503 Service Unavailable\r\nRetry-After: 1\r\nConnection: close\r\n${header}\r\n\r\n${reason}`, () => tcp.destroy())
+    }
+    if (isLimited(client)) {
+      const share = this.#quota.take(client)
+      if (share === undefined) return turnAway(overQuota(client, 'connections', this.#quota.max))
+      tcp.once('close', () => { share.change(-1) })
+    }
+    if (!this.#admission.comes(origin)) return turnAway('too many connections')
+    // A browser would present its user's certificate for any site's page.
+    if (identityOf(tcp) !== undefined && 'origin' in request.headers) {
+      this.#admission.goes(origin, 'stranger')
+      tcp.end('HTTP/1.1 403 Forbidden\r\nConnection: close\r\n\r\nweb pages cannot use this port', () => tcp.destroy())
+      return
+    }
+    let isOpen = false
+    const freeSlot = this.#slots.take(String(request.headers[maxMessageHeader] ?? ''), address, client.identity)
+    // `ws` itself responds to a malformed upgrade request, and closes the socket.
+    tcp.once('close', () => {
+      if (isOpen) return
+      this.#admission.goes(origin, 'stranger')
+      freeSlot?.()
+    })
+    const server = freeSlot === undefined ? this.#small : this.#large
+    server.handleUpgrade(request, tcp, head, ws => {
+      isOpen = true
+      this.#onOpen(ws, tcp, { address, origin, isLocal: isLocalUpgrade(address, name => name in request.headers), freeSlot })
+    })
+  }
+
+  #onOpen(ws: WebSocket, tcp: Socket, { address, origin, isLocal, freeSlot }: Upgraded): void {
+    this.#accepted++
+    this.#beat ??= setInterval(() => { for (const one of this.#sockets) one.beat() }, pingMs).unref()
+    const socket = new WsSocket(ws, tcp)
+    const accepted = new AcceptedSocket(this.#env, socket, this.#admission, origin, `${address}#${this.#accepted}`)
+    accepted.identity = identityOf(tcp)
+    accepted.isLocal = isLocal && accepted.identity === undefined
+    accepted.freeSlot = freeSlot
+    this.#sockets.add(socket)
+    tcp.setNoDelay(true)
+    tcp.on('drain', () => accepted.onDrain())
+    let failure = ''
+    ws.on('error', error => { failure = error.message })
+    ws.on('ping', (data: Buffer) => {
+      socket.isAlive = true
+      ws.pong(data, false)
+      accepted.onPing(data.length)
+    })
+    ws.on('pong', () => { socket.isAlive = true })
+    ws.on('close', (code, reason) => {
+      this.#sockets.delete(socket)
+      accepted.onGone(failure || reason.toString() || `closed with code ${code}`)
+    })
+    accepted.handler = this.#accept(accepted)
+    ws.on('message', (data: RawData, isBinary: boolean) => {
+      socket.isAlive = true
+      accepted.onMessage(data as Buffer, isBinary)
+    })
+  }
+}
+
+class WsSocket implements LowerSocket {
+  /** Whether the client has sent anything since the last check. */
+  isAlive = true
+  readonly #ws: WebSocket
+  readonly #tcp: Socket
+  #isPaused = false
+
+  constructor(ws: WebSocket, tcp: Socket) {
+    this.#ws = ws
+    this.#tcp = tcp
+  }
+
+  send(bytes: Uint8Array): void { if (this.#tcp.writable) this.#tcp.write(messageToClient(bytes)) }
+  bufferedBytes(): number { return this.#tcp.writableLength }
+
+  pause(isPaused: boolean): void {
+    this.#isPaused = isPaused
+    if (isPaused) this.#ws.pause()
+    else this.#ws.resume()
+  }
+
+  end(code: number, reason: string): void {
+    if (this.#isPaused) this.pause(false)
+    this.#ws.close(code, reason)
+    setTimeout(() => this.terminate(), closeMsMax).unref()
+  }
+
+  /** Pings the client, or disconnects it if it was silent. A paused connection is skipped, because its pongs are not read. */
+  beat(): void {
+    if (this.#isPaused) return
+    if (!this.isAlive) return this.terminate()
+    this.isAlive = false
+    this.#ws.ping()
+  }
+
+  terminate(): void { this.#ws.terminate() }
+}
