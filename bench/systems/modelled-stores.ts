@@ -7,7 +7,7 @@ import { StorePdAdapter } from '../../src/server/store/store-pd.js'
 import { keyOf } from '../../src/sim/pd-model/model-region.js'
 import { ModelStore, regionBytes, reportMs } from '../../src/sim/pd-model/model-store.js'
 import { defaultStoreConfig } from '../../src/store/config.js'
-import { retoldPerReport } from '../../src/store/heartbeat/region-beats.js'
+import { retoldPerReport } from '../../src/store/heartbeat/region-heartbeats.js'
 import type { ClusterSecret } from '../../src/transport/auth/handshake.js'
 import { openChannel } from '../../src/transport/outgoing/rpc-channel.js'
 import { spoken } from '../../src/wire/features.js'
@@ -86,7 +86,7 @@ export class ModelledStore {
     this.#report()
   }
 
-  /** As store/heartbeat/region-beats.ts does it. */
+  /** As store/heartbeat/region-heartbeats.ts does it. */
   #report(retold = 0): void {
     const led = this.#led
     if (led === undefined) return

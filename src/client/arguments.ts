@@ -126,8 +126,8 @@ function checkRangeShape(range: KeyRangeInput): void {
   if (typeof range !== 'object' || range === null || Array.isArray(range) || ArrayBuffer.isView(range)) {
     throw new InvalidArgumentError(`a range must be { start, end } or { prefix }, not ${told(range)}`)
   }
-  const stranger = Object.keys(range).find(field => !rangeFields.has(field))
-  if (stranger !== undefined) throw new InvalidArgumentError(`a range has no field ${stranger}: use start and end, or prefix`)
+  const unknown = Object.keys(range).find(field => !rangeFields.has(field))
+  if (unknown !== undefined) throw new InvalidArgumentError(`a range has no field ${unknown}: use start and end, or prefix`)
   if (range.prefix !== undefined && ((range.start ?? range.end) as unknown) !== undefined) {
     throw new InvalidArgumentError('a range must have either a prefix or start and end')
   }

@@ -7,7 +7,7 @@ import type { RegionId, StoreId, Ts } from '../common/ids.js'
 import type { Region } from '../common/region.js'
 import { tsZero } from '../common/ts-codec.js'
 import { PdRefusedError, PdUnavailableError } from '../pd/api.js'
-import type { GcBarrierWish, PdClient, PdPath, StoreBearer } from '../pd/api.js'
+import type { GcBarrierRequest, PdClient, PdPath, StoreIncarnation } from '../pd/api.js'
 import type {
   ClusterHealth, GcStatus, LedRegions, Member, Operator, PlacementReport, RegionBeat, RegionRoute, Requests, Responses, RouteAnswer,
   PdPosition, RpcName, StoreMeta, StoreStats,
@@ -209,8 +209,8 @@ class RemotePdClient implements PdClient {
 
   async allocIds(count: number): Promise<number> { return (await this.#call('AllocId', { count })).first }
 
-  async putStore(store: StoreMeta, force = false, bearer?: StoreBearer): Promise<void> {
-    const { incarnation = 0, previous = [], position } = bearer ?? {}
+  async putStore(store: StoreMeta, force = false, instance?: StoreIncarnation): Promise<void> {
+    const { incarnation = 0, previous = [], position } = instance ?? {}
     await this.#call('PutStore', { store, force, incarnation, previous, position })
   }
 
@@ -267,8 +267,8 @@ class RemotePdClient implements PdClient {
     return (await this.#call('GetOperators', { regionIds })).operators
   }
   async getScheduling(): Promise<SchedulingStatus> { return await this.#call('GetScheduling', {}) }
-  async changeScheduling(wish: Parameters<PdClient['changeScheduling']>[0]): Promise<void> {
-    await this.#call('ChangeScheduling', { scheduler: '', start: emptyBytes, end: emptyBytes, storeId: 0, limit: 0, ...wish })
+  async changeScheduling(request: Parameters<PdClient['changeScheduling']>[0]): Promise<void> {
+    await this.#call('ChangeScheduling', { scheduler: '', start: emptyBytes, end: emptyBytes, storeId: 0, limit: 0, ...request })
   }
   async explain(subject: string, name: string): Promise<Explanation> { return await this.#call('Explain', { subject, name }) }
   async scatterRegions(regionIds: readonly RegionId[], group = '', holder?: string): Promise<readonly Rejection[]> {
@@ -279,7 +279,7 @@ class RemotePdClient implements PdClient {
   async getHealth(): Promise<ClusterHealth> { return await this.#call('GetHealth', {}) }
 
   async getGcStatus(isPoll = false): Promise<GcStatus> { return await this.#call('GetGcStatus', { isPoll }) }
-  async setGcBarrier(barrier: GcBarrierWish): Promise<GcStatus> { return await this.#call('SetGcBarrier', barrier) }
+  async setGcBarrier(barrier: GcBarrierRequest): Promise<GcStatus> { return await this.#call('SetGcBarrier', barrier) }
   async dropGcBarrier(owner: string): Promise<GcStatus> {
     return await this.#call('SetGcBarrier', { owner, ts: tsZero, reason: '', ttlMs: 0 })
   }

@@ -1,4 +1,4 @@
-import { mergeFigures } from '../common/figures.js'
+import { mergeMetrics } from '../common/merge-metrics.js'
 import { Histogram } from '../common/histogram.js'
 
 /** A histogram of one client's back-off delays for each cause of a retry. */
@@ -12,6 +12,6 @@ export class RetryPauses {
   }
 
   metrics(): Record<string, number> {
-    return mergeFigures(Array.from(this.#byCause, ([cause, histogram]) => histogram.figures('client_retry_seconds', `cause="${cause}"`)))
+    return mergeMetrics(Array.from(this.#byCause, ([cause, histogram]) => histogram.metrics('client_retry_seconds', `cause="${cause}"`)))
   }
 }

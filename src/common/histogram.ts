@@ -35,17 +35,17 @@ export class Histogram {
    * @param name  ends in `_seconds`
    * @param labels  such as `kind="RawGet"`
    */
-  figures(name: string, labels = ''): Record<string, number> {
+  metrics(name: string, labels = ''): Record<string, number> {
     if (labels !== '' && !this.#buckets.some(count => count > 0)) return {}
-    const figures: Record<string, number> = {}
+    const metrics: Record<string, number> = {}
     let below = 0
     this.#buckets.forEach((inBucket, at) => {
-      figures[`${name}_bucket{${labels && `${labels},`}le="${boundLabels[at]}"}`] = below += inBucket
+      metrics[`${name}_bucket{${labels && `${labels},`}le="${boundLabels[at]}"}`] = below += inBucket
     })
     const braced = labels && `{${labels}}`
-    figures[`${name}_sum${braced}`] = this.#sumMs / 1_000
-    figures[`${name}_count${braced}`] = below
-    return figures
+    metrics[`${name}_sum${braced}`] = this.#sumMs / 1_000
+    metrics[`${name}_count${braced}`] = below
+    return metrics
   }
 }
 

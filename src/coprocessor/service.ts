@@ -85,7 +85,7 @@ export class CoprocessorService implements Coprocessor {
   }
 
   metrics(): Readonly<Record<string, number>> {
-    return { ...this.#metrics.figures(), ...this.#pool.metrics(), ...this.#cache.metrics() }
+    return { ...this.#metrics.metrics(), ...this.#pool.metrics(), ...this.#cache.metrics() }
   }
 
   #contained(running: Running, step: () => void): void {

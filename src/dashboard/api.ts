@@ -158,7 +158,7 @@ export interface Explained extends Explanation { readonly range?: RangeLabel }
 export interface Disk { readonly capacityBytes: number; readonly availableBytes: number }
 
 /** Rates are per second, measured over the last second. Latencies are in ms, of successful requests. */
-export interface NodeFigures {
+export interface NodeStats {
   readonly uptimeMs: number
   /** Null for a node in memory. */
   readonly disk: Disk | null
@@ -182,7 +182,7 @@ export interface NodeView {
   readonly version: string
   readonly labels: Readonly<Record<string, string>>
   /** Null if the node does not respond. */
-  readonly figures: NodeFigures | null
+  readonly figures: NodeStats | null
 }
 
 /** How a search reads its text. `tidb` is for TiDB on the standard port (API V1), and `engine` is an engine key in hex. */

@@ -6,7 +6,7 @@ import type { Leadership } from '../pd/leadership.js'
 import { attemptOf } from '../transport/api.js'
 import { coprocessorRates, outcomesSince, perSecond, quantile } from './activity.js'
 import type { Sample } from './activity.js'
-import type { Disk, NodeFigures, NodeView } from './api.js'
+import type { Disk, NodeStats, NodeView } from './api.js'
 import { rounded } from './format.js'
 import { answerMsMax } from './store-probe.js'
 import type { DashboardPort } from './survey.js'
@@ -31,7 +31,7 @@ async function storeView(port: DashboardPort, { liveness }: Leadership, id: numb
   }).finally(() => { channel.close() })
   const { capacityBytes = 0, availableBytes = 0 } = liveness.statsOf(store.storeId) ?? {}
   const disk = capacityBytes === 0 ? null : { capacityBytes, availableBytes }
-  return { role: 'store', name: String(id), address, version, labels, figures: samples && figuresOf(...samples, disk) }
+  return { role: 'store', name: String(id), address, version, labels, figures: samples && statsOf(...samples, disk) }
 }
 
 async function memberView(port: DashboardPort, name: string): Promise<NodeView> {
@@ -39,7 +39,7 @@ async function memberView(port: DashboardPort, name: string): Promise<NodeView> 
   if (member === undefined) throw notFound(`PD has no member ${JSON.stringify(name.substring(0, 80))}`)
   const samples = await twice(port, () => port.sampleMember(name))
   const last = samples?.[0]
-  const figures = samples && figuresOf(...samples, samples[0].disk)
+  const figures = samples && statsOf(...samples, samples[0].disk)
   return { role: 'pd', name, address: member.address, version: last?.version ?? '', labels: {}, figures }
 }
 
@@ -52,7 +52,7 @@ async function twice<T>({ env }: DashboardPort, sample: () => Promise<T | undefi
   return now === undefined ? null : [now, before]
 }
 
-function figuresOf(now: Sample, earlier: Sample, disk: Disk | null): NodeFigures {
+function statsOf(now: Sample, earlier: Sample, disk: Disk | null): NodeStats {
   const before = now.uptimeMs < earlier.uptimeMs ? undefined : earlier
   const ms = now.uptimeMs - (before?.uptimeMs ?? 0)
   const { process, coprocessor } = now

@@ -7,7 +7,7 @@ import type { Leadership } from '../pd/leadership.js'
 import { attemptOf } from '../transport/api.js'
 import type { RpcChannel } from '../transport/api.js'
 import type { Requests, Responses, RpcName, StoreMeta } from '../wire/messages.js'
-import type { StoreVitals } from '../wire/vitals-messages.js'
+import type { StoreVitals } from '../wire/latency-messages.js'
 import { coprocessorRates, outcomesSince, perSecond } from './activity.js'
 import type { CoprocessorRates, Outcomes, Sample } from './activity.js'
 import type { LockWaitRow, SlowRow, TxnAge } from './api.js'
@@ -55,7 +55,7 @@ export class StoreProbe {
   }
 
   /** @returns what the store has served since its last response, or undefined if that is unknown */
-  async askVitals(): Promise<Pair<Outcomes> | undefined> {
+  async pollLatencies(): Promise<Pair<Outcomes> | undefined> {
     const sample = await this.#ask('StoreVitals', { slowMax: rowsMax, slowWithinMs })
     const [last, atMs] = [this.#last, this.#clock.monotonicMs()]
     this.rates = undefined

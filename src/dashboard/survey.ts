@@ -50,7 +50,7 @@ export class Survey {
     const { leadership } = this
     const asked = this.#choose(purpose)
     const [served, waits] = await Promise.all([
-      Promise.all(asked.map(probe => probe.askVitals())),
+      Promise.all(asked.map(probe => probe.pollLatencies())),
       Promise.all(purpose === 'viewer' ? asked.map(probe => probe.askLockWaits(leadership)) : []),
     ])
     this.lockWaits = waits.flat()

@@ -64,7 +64,7 @@ export class MemLogSpace {
     return twin
   }
 
-  get figures(): LogSpace {
+  get usage(): LogSpace {
     let diskBytes = 0
     for (const { used } of this.#segments.values()) diskBytes += used
     return {

@@ -118,7 +118,7 @@ export class MemRaftLog implements RaftLog {
   uncache(): void {}
 
   oldestRegions(limit: number): readonly RegionId[] { return this.#visibleSpace.oldestRegions(limit) }
-  get space(): LogSpace { return this.#visibleSpace.figures }
+  get space(): LogSpace { return this.#visibleSpace.usage }
 
   close(): Promise<void> {
     if (!this.#closed) {

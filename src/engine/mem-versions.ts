@@ -9,7 +9,7 @@ import type { TreeView } from './cow-tree.js'
 
 /** The GC rules (mvcc/gc.ts) for the in-memory engine. The native engine has them built in. */
 export interface VersionRules {
-  judgeAt(horizon: Ts): (row: Row) => 'keep' | 'drop' | 'end'
+  classifierAt(horizon: Ts): (row: Row) => 'keep' | 'drop' | 'end'
   /** The key of a record's value in CF default, if it has one there. */
   longValueKey(row: Row): Uint8Array | undefined
 }
@@ -32,12 +32,12 @@ export class MemVersions {
 
   /** @param meets  decides per record whether the compaction sees it @returns the rows of CF write to drop */
   compact(flushed: TreeView, meets: () => boolean): readonly Row[] {
-    const judge = this.#rules.judgeAt(this.horizon)
+    const classify = this.#rules.classifierAt(this.horizon)
     const gone: Row[] = []
     flushed.walk(emptyBytes, emptyBytes, false, (key, value) => {
       if (!meets()) return true
       const row = { key, value }
-      const verdict = judge(row)
+      const verdict = classify(row)
       if (verdict === 'drop') {
         const valueKey = this.#rules.longValueKey(row)
         if (valueKey === undefined) gone.push(row)

@@ -35,9 +35,9 @@ export function openNativeRaftLog(options: NativeRaftLogOptions): NativeRaftLog 
   return new NativeRaftLog(options)
 }
 
-type NativeFigures = Omit<NativeLogStats, keyof IndexSizes | 'waiting'>
+type NativeStats = Omit<NativeLogStats, keyof IndexSizes | 'waiting'>
 /** The values that `addon.logStats` returns, in order. */
-type Figures = [number, number, number, number, number, number, number, number, number, number, number, number, number]
+type RawStats = [number, number, number, number, number, number, number, number, number, number, number, number, number]
 
 /** Sizes and counts. Any that keeps growing while truncation keeps up with appends indicates a leak. */
 export interface NativeLogStats extends IndexSizes {
@@ -91,9 +91,9 @@ export class NativeRaftLog implements RaftLog {
     return this.#statsAtEnd ?? { ...this.#nativeStats(), ...this.#index.sizes(), waiting: this.#waiting.length }
   }
 
-  #nativeStats(): NativeFigures {
+  #nativeStats(): NativeStats {
     const [diskBytes, spareBytes, liveBytes, pinnedBytes, liveEntries, nativeRegions, segments, rewrittenBytes, groupBytes,
-      zeroBytes, syncs, bufferBytes, files] = addon.logStats(this.#handle) as Figures
+      zeroBytes, syncs, bufferBytes, files] = addon.logStats(this.#handle) as RawStats
     return {
       diskBytes, spareBytes, liveBytes, pinnedBytes, liveEntries, nativeRegions, segments, rewrittenBytes, groupBytes, zeroBytes,
       syncs, bufferBytes, files,

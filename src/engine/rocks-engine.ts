@@ -190,8 +190,8 @@ export class RocksEngine implements Engine {
   estimateExpired(start: Uint8Array, end: Uint8Array, sinceMs: number, untilMs: number): ExpiryEstimate {
     const seconds = (ms: number): number => Math.max(0, Math.floor(ms / 1000))
     try {
-      const figures = addon.estimateExpired(this.#handle, Cf.Default, start, end, seconds(sinceMs), seconds(untilMs))
-      const [rows, bytes, deletions, expiredRows, expiredBytes, freshBytes] = figures as [number, number, number, number, number, number]
+      const estimate = addon.estimateExpired(this.#handle, Cf.Default, start, end, seconds(sinceMs), seconds(untilMs))
+      const [rows, bytes, deletions, expiredRows, expiredBytes, freshBytes] = estimate as [number, number, number, number, number, number]
       return { rows, bytes, deletions, expiredRows, expiredBytes, freshBytes }
     } catch (error) {
       throw storageError(error)

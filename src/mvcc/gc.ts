@@ -35,7 +35,7 @@ export class GcRule {
   constructor(horizon: Ts) { this.#horizon = horizon }
 
   /** Classifies the next row. Rows of CF write must come in key order, and may have gaps. @throws StorageError corruption */
-  judge({ key, value: record }: Row): Verdict {
+  classify({ key, value: record }: Row): Verdict {
     const at = key.length - tsBytes
     if (this.#engineKey?.length !== at || !this.#engineKey.every((byte, i) => byte === key[i])) {
       this.#engineKey = engineKeyOfVersion(key)
@@ -46,11 +46,11 @@ export class GcRule {
     const type = typeOf(record)
     if (this.#isCovered || type === WriteType.Lock || type === WriteType.Rollback) return 'drop'
     this.#isCovered = true
-    return type === WriteType.Delete || this.#isGhost(record) ? 'end' : 'keep'
+    return type === WriteType.Delete || this.#isFenced(record) ? 'end' : 'keep'
   }
 
   /** Whether a rewrite restored the record after GC (Write.gcFence). All readers at or above the horizon treat it as a deletion. */
-  #isGhost(record: Uint8Array): boolean {
+  #isFenced(record: Uint8Array): boolean {
     const at = gcFenceAt(record)
     const fence = at < 0 ? tsZero : readTs(record, at)
     return fence !== tsZero && fence <= this.#horizon
@@ -64,9 +64,9 @@ export const longValueKey = ({ key, value: record }: Row): Uint8Array | undefine
 
 /** The GC rule for the in-memory engine, which mirrors the addon's compaction filter. */
 export const versionRules = {
-  judgeAt: (horizon: Ts): (row: Row) => Verdict => {
+  classifierAt: (horizon: Ts): (row: Row) => Verdict => {
     const rule = new GcRule(horizon)
-    return row => rule.judge(row)
+    return row => rule.classify(row)
   },
   longValueKey,
 }
@@ -89,7 +89,7 @@ export interface Garbage {
 export function garbageOf(rows: readonly Row[], horizon: Ts, isAll = true): Garbage[] {
   const rule = new GcRule(horizon)
   return rows.flatMap(row => {
-    const verdict = rule.judge(row)
+    const verdict = rule.classify(row)
     if (verdict === 'keep' || (verdict === 'end' && !isAll)) return []
     const value = longValueKey(row)
     return [...value === undefined ? [] : [{ cf: Cf.Default, key: value }], { cf: Cf.Write, key: row.key }]

@@ -134,7 +134,7 @@ class KeyReader {
       const record = row.value
       checkWrite(record)
       this.#totalVersions++
-      if (this.#isGhost(record)) return undefined
+      if (this.#isFenced(record)) return undefined
       const type = typeOf(record)
       if (type === WriteType.Put) return row
       if (type === WriteType.Delete) return undefined
@@ -166,7 +166,7 @@ class KeyReader {
   }
 
   /** isBehindFence on an encoded record: true if its GC fence is set and at or below the read timestamp. */
-  #isGhost(record: Uint8Array): boolean {
+  #isFenced(record: Uint8Array): boolean {
     const at = gcFenceAt(record)
     if (at < 0 || isTsZeroAt(record, at)) return false
     for (let i = 0; i < tsBytes; i++) {

@@ -6,7 +6,7 @@ import type {
   ClusterHealth, GcStatus, LedRegions, Member, Operator, PdPosition, PlacementReport, RegionBeat, RegionRoute, Responses, SplitIds,
   StoreMeta, StoreStats,
 } from '../wire/messages.js'
-import type { Explanation, HotRegion, OperatorRecord, Rejection, SchedulingStatus, SchedulingWish } from '../wire/schedule-messages.js'
+import type { Explanation, HotRegion, OperatorRecord, Rejection, SchedulingStatus, SchedulingRequest } from '../wire/schedule-messages.js'
 
 /** How often a client refreshes the list of PD members, even when it is idle. */
 export const memberRefreshMs = 5_000
@@ -25,14 +25,14 @@ export class PdRefusedError extends Error {
 }
 
 /** The incarnation of a store process, and the earlier incarnations of its data directory that PD may have on record. */
-export interface StoreBearer {
+export interface StoreIncarnation {
   readonly incarnation: number
   readonly previous: readonly number[]
   /** The last position in PD's history that the store has seen. */
   readonly position?: PdPosition | undefined
 }
 
-export interface GcBarrierWish {
+export interface GcBarrierRequest {
   readonly owner: string
   readonly ts: Ts
   /** Whole milliseconds. */
@@ -70,7 +70,7 @@ export interface PdClient {
   /** @returns the first of `count` consecutive new ids, which are unique across the cluster and across all kinds of id */
   allocIds(count: number): Promise<number>
   /** @param force  tombstone a store even if that loses replicas; with state `up`, bring an offline store back */
-  putStore(store: StoreMeta, force?: boolean, bearer?: StoreBearer): Promise<void>
+  putStore(store: StoreMeta, force?: boolean, instance?: StoreIncarnation): Promise<void>
   getStores(): Promise<readonly StoreMeta[]>
   /**
    * @param incarnation  the one that the store registered with
@@ -96,7 +96,7 @@ export interface PdClient {
   /** Unfinished operators, then finished ones, newest first. @param regionIds  default: all regions */
   getOperators(regionIds?: readonly RegionId[]): Promise<readonly OperatorRecord[]>
   getScheduling(): Promise<SchedulingStatus>
-  changeScheduling(wish: Pick<SchedulingWish, 'action'> & Partial<SchedulingWish>): Promise<void>
+  changeScheduling(request: Pick<SchedulingRequest, 'action'> & Partial<SchedulingRequest>): Promise<void>
   /** Explains scheduling decisions. @param subject  `region`, `store` or `scheduler` @param name  its id or name */
   explain(subject: string, name: string): Promise<Explanation>
   /**
@@ -123,7 +123,7 @@ export interface PdClient {
    * Keeps the versions that reads at `ts` or later need, for `ttlMs` from now. To extend the barrier, set it again before it expires.
    * Each `owner` has one barrier. Rejects with PdRefusedError (`BelowSafePoint`) if GC may already have passed `ts`.
    */
-  setGcBarrier(barrier: GcBarrierWish): Promise<GcStatus>
+  setGcBarrier(barrier: GcBarrierRequest): Promise<GcStatus>
   dropGcBarrier(owner: string): Promise<GcStatus>
   /**
    * Raises the GC safe point, for external collectors. PD resolves older locks first. The safe point never goes back, and never passes

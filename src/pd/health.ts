@@ -32,7 +32,7 @@ export interface HealthPort {
 /** Regions counted in one step, which takes a few milliseconds. */
 const regionsPerStep = 4_096
 /** A region counts as leaderless after this many heartbeat intervals without a report from its leader. */
-const beatsMissedMax = 3
+const heartbeatsMissedMax = 3
 /** For a store that does not report its interval. */
 const regionHeartbeatMsDefault = 10_000
 /** A larger clock offset is reported as a problem. Wall clocks decide TTLs, which are in seconds. */
@@ -57,7 +57,7 @@ export class Health {
 
   #count(regions = regionsPerStep): void {
     const stores = new Lazy(this.#port.stores)
-    this.#census.step(this.#port.tree, regions, this.#port.state().isBootstrapped, region => this.#judge(region, stores),
+    this.#census.step(this.#port.tree, regions, this.#port.state().isBootstrapped, region => this.#classify(region, stores),
       this.#port.nowMs())
   }
 
@@ -67,7 +67,7 @@ export class Health {
     if (leader === undefined || !this.#isThere(leader.storeId)) return undefined
     const intervalMs = this.#port.liveness.statsOf(leader.storeId)?.regionHeartbeatMs ?? 0
     const msMax = Math.max(this.#port.config.storeDisconnectMs,
-      beatsMissedMax * (intervalMs === 0 ? regionHeartbeatMsDefault : intervalMs))
+      heartbeatsMissedMax * (intervalMs === 0 ? regionHeartbeatMsDefault : intervalMs))
     return this.#port.nowMs() - this.#port.tree.heardAtMs(region) < msMax ? leader : undefined
   }
 
@@ -78,7 +78,7 @@ export class Health {
     return liveness === 'up' || liveness === 'unheard'
   }
 
-  #judge(region: RegionRecord, stores: Lazy<ReadonlyMap<StoreId, StoreView>>): RegionVerdict {
+  #classify(region: RegionRecord, stores: Lazy<ReadonlyMap<StoreId, StoreView>>): RegionVerdict {
     const peers = region.peers()
     const leader = this.leaderOf(region)
     const isReportedDown = (peer: PeerRef): boolean => region.down.some(down => down.peerId === peer.peerId)

@@ -19,7 +19,7 @@ import type { HeatHistory } from './core/heat/heat-history.js'
 import { HeatRecorder } from './core/heat/heat-recorder.js'
 import { IdAllocator } from './core/id-allocator.js'
 import { Lockout } from './core/lockout.js'
-import { newPeersOf, wishPlan } from './core/operator-steps.js'
+import { newPeersOf, manualPlan } from './core/operator-steps.js'
 import type { OperatorPlan } from './core/operator-steps.js'
 import type { Operators } from './core/operators.js'
 import { RegionLabels } from './core/region-labels.js'
@@ -113,9 +113,9 @@ export class Leadership {
       env, config, tree, liveness, stores: () => state().stores, idBound: () => state().idBound, takeId: () => this.#takeId(),
       hasJointMembers: () => hasFeature(state().features, 'jointMembers'),
       settings: () => state().scheduling, leadsNot: store => this.coordinator.leaderBar(store),
-      onBeat: (before, after) => {
-        this.flows.onRegionBeat(before, after)
-        this.coordinator.onBeat(before, after)
+      onHeartbeat: (before, after) => {
+        this.flows.onRegionHeartbeat(before, after)
+        this.coordinator.onHeartbeat(before, after)
       },
     })
     this.labels = new RegionLabels(() => state().etcd.history, () => env.clock.wallMs())
@@ -210,7 +210,7 @@ export class Leadership {
     this.merger.patrol(nowMs, this.#port.state().scheduling.isPaused)
     this.routes.patrol()
     this.#forgetStores()
-    this.#buryEmptyStores()
+    this.#tombstoneEmptyStores()
   }
 
   /** A fingerprint of everything that region checks depend on (core/patrol-pace.ts). */
@@ -349,8 +349,8 @@ export class Leadership {
     const known = this.#port.state().stores.get(stats.storeId)
     if (known === undefined) return invalid(`store ${stats.storeId} is not known; it must register first`)
     if (known.state === 'tombstone') return invalid(`store ${stats.storeId} is a tombstone`)
-    const bearer = this.#port.state().incarnations.get(stats.storeId) ?? 0
-    if (bearer !== incarnation) {
+    const registered = this.#port.state().incarnations.get(stats.storeId) ?? 0
+    if (registered !== incarnation) {
       return invalid(`store ${stats.storeId} is now run by another process, at ${known.address}, which was started from a copy `
         + 'of this folder')
     }
@@ -359,7 +359,7 @@ export class Leadership {
     this.flows.heard(stats.storeId, traffic)
     if (traffic !== undefined) this.heat.heard(stats.storeId, incarnation, traffic)
     this.liveness.heard({ ...rest, load: load && { ...load, busiest: [] } }, monotonicMs, wallMs)
-    this.coordinator.onStoreBeat(stats.storeId, load)
+    this.coordinator.onStoreHeartbeat(stats.storeId, load)
     return undefined
   }
 
@@ -368,7 +368,7 @@ export class Leadership {
    * includes the operators for its unchanged regions.
    */
   regionHeartbeat({ beats, led }: Requests['RegionHeartbeat']): Responses['RegionHeartbeat'] {
-    const operators = this.scheduler.onBeats(beats)
+    const operators = this.scheduler.onHeartbeats(beats)
     const knowsAll = led !== undefined && this.tree.confirm(led.storeId, led, this.#nowMs)
     if (led !== undefined) this.coordinator.onDigest(led.storeId, knowsAll)
     const all = knowsAll ? [...operators, ...this.silent.operatorsFor(led.storeId, beats)] : operators
@@ -408,7 +408,7 @@ export class Leadership {
       const added = isMerge ? this.merger.newPeersOf(record, asked) : newPeersOf(asked)
       const add = (firstId: number): void => {
         const ids = Array.from({ length: added }, (_, at) => firstId + at)
-        this.#addManual(isMerge ? this.merger.planFor(asked, ids) : wishPlan(asked, epoch, firstId), done)
+        this.#addManual(isMerge ? this.merger.planFor(asked, ids) : manualPlan(asked, epoch, firstId), done)
       }
       if (added === 0) add(0)
       else this.allocIds(added, id => { if (id.ok) add(id.value); else done(id) })
@@ -421,8 +421,8 @@ export class Leadership {
   }
 
   /** Why the store cannot be made a tombstone without force. */
-  burialRefusal(storeId: StoreId): RequestError | undefined {
-    const reason = this.scheduler.burialRefusal(storeId)
+  tombstoneRefusal(storeId: StoreId): RequestError | undefined {
+    const reason = this.scheduler.tombstoneRefusal(storeId)
     return reason === undefined ? undefined : invalid(reason)
   }
 
@@ -439,7 +439,7 @@ export class Leadership {
   }
 
   /** Makes an offline store a tombstone once it has no regions. That is certain only when PD knows all regions. */
-  #buryEmptyStores(): void {
+  #tombstoneEmptyStores(): void {
     for (const store of this.#port.state().stores.values()) {
       if (store.state !== 'offline' || this.tree.countsOf(store.storeId).regions > 0) continue
       if (!this.tree.coversAllKeys()) return

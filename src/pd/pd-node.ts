@@ -133,7 +133,7 @@ export class PdNode implements MemberNode {
       },
     })
     this.directory = new MemberDirectory(deps.members, () => this.#state.members)
-    this.directory.told(deps.memberId, deps.members.find(member => member.memberId === deps.memberId)!.peerUrls)
+    this.directory.setPeerUrls(deps.memberId, deps.members.find(member => member.memberId === deps.memberId)!.peerUrls)
     this.#greetings = new Greetings(this, deps.openChannel)
     this.regions = new RegionFollower(deps.env.clock)
     this.heat = new HeatFollower(deps.env)

@@ -320,7 +320,7 @@ export class PdServer {
     const { storeId, state } = store
     const { stores } = this.#node.state
     if (state === 'other') return unknownState
-    if (state === 'tombstone' && !force && stores.get(storeId)?.state === 'offline') return leadership.burialRefusal(storeId)
+    if (state === 'tombstone' && !force && stores.get(storeId)?.state === 'offline') return leadership.tombstoneRefusal(storeId)
     if (from.role !== 'store') return undefined
     const reason = leadership.features.refusal(`store ${storeId}`, from.features, this.#node.state)
       ?? (state === 'up' ? leadership.placement.strictMistake(store.labels) : undefined)

@@ -223,7 +223,7 @@ export interface RegionView {
    * Pins the engine's current state, for several reads or for reads in later turns. Call it while `reader` is valid, and release the pin
    * after the last read.
    */
-  pin(wish: PinWish): Result<Pin, ServerError>
+  pin(request: PinRequest): Result<Pin, ServerError>
   /**
    * Call it when an asynchronous read completes: its rows may meanwhile have been removed in a way that ignores engine snapshots.
    * @returns the error to send instead of the result
@@ -246,7 +246,7 @@ export interface RegionView {
   failed(regionId: RegionId, error: StorageError): ServerError
 }
 
-export interface PinWish {
+export interface PinRequest {
   /** The part of the region that is read, in engine keys. Default: the whole region. */
   readonly range?: { readonly start: Uint8Array; readonly end: Uint8Array }
   /** GC keeps the versions that a read at this timestamp needs while the pin is held. Omit it for unversioned rows. */
@@ -301,7 +301,7 @@ export function readLater<T>(view: RegionView, start: (done: ReadDone<T>) => Pen
   if (pending === undefined) fail(err({ kind: 'ServerIsBusy', reason: 'too many reads are waiting for the disk', backoffMs: 20 }))
 }
 
-export type BeatsDone = (operators: readonly ReceivedOperator[], isKnown: boolean | undefined) => void
+export type HeartbeatsDone = (operators: readonly ReceivedOperator[], isKnown: boolean | undefined) => void
 
 /** The store's requests to PD. Callbacks run in a later turn, and get undefined if PD is unreachable. */
 export interface StorePd {
@@ -312,7 +312,7 @@ export interface StorePd {
    * @param led  summarizes the regions that this store leads, once all have been reported; called when the last of `beats` is sent
    * @param done  `isKnown` is whether the summary matches PD's state; undefined if none was compared
    */
-  regionHeartbeat(beats: readonly RegionBeat[], done: BeatsDone, led?: () => LedSummary): void
+  regionHeartbeat(beats: readonly RegionBeat[], done: HeartbeatsDone, led?: () => LedSummary): void
   storeHeartbeat(stats: StoreStats): void
   /** For stale peer cleanup: PD's view of the region, which shows whether a peer is still a member. */
   getRegionById(regionId: RegionId, done: (region: Region | undefined) => void): void
@@ -440,7 +440,7 @@ export interface StoreApi extends RegionStore {
   transferLeader(context: RequestContext, to: StoreId, done: (error: ServerError | undefined) => void): void
   readonly checks: StoreChecks
   /** Unsafe recovery. */
-  readonly salvage: { readonly survey: RpcHandler<'SurveyReplicas'>; readonly carryOut: RpcHandler<'Salvage'> }
+  readonly unsafeRecovery: { readonly survey: RpcHandler<'SurveyReplicas'>; readonly carryOut: RpcHandler<'Salvage'> }
   peers(regionId: RegionId | 0): readonly PeerInfo[]
   /** The region of the local replica that contains the greatest key below this one. The empty key means the end of the key space. */
   regionBefore(engineKey: Uint8Array): Region | undefined

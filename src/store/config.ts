@@ -96,7 +96,7 @@ export const storeLimits = {
   /** How long such a vote request is buffered. A candidate repeats its request. */
   parkedMsMax: 10_000,
   /** Per replica, the number of senders outside the known membership whose stores are remembered, for responses. */
-  strangersMax: 16,
+  nonMembersMax: 16,
   /** Uninitialized replicas, which a Raft message created and which have no region yet. */
   unbornMax: 4_096,
   /** The timeout of a request that specifies none. */
@@ -164,7 +164,7 @@ export const storeLimits = {
   /** A region's size is checked whenever 1/n of the split size has been written to it. */
   splitCheckShare: 16,
   /** Region heartbeats built per turn. */
-  beatsPerTurn: 128,
+  heartbeatsPerTurn: 128,
   /** The interval of periodic checks that have no timer of their own: disk space, request timeouts, stale peers. */
   patrolMs: 1_000,
   /** Expired rows are swept when they are 1/n of a region's bytes. That bounds both the wasted space and the wasted reads. */

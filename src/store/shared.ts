@@ -49,7 +49,7 @@ export interface StoreCounters {
   splits: number
   merges: number
   /** Regions that unsafe recovery has created on this store. */
-  salvaged: number
+  unsafeRecoveries: number
   snapshotsSent: number
   /** As the leader: snapshots that another replica sent instead, and those that it failed to send. */
   snapshotsDelegated: number
@@ -106,7 +106,7 @@ export class StoreShared {
     turns: 0, regionTicks: 0, appends: 0, syncs: 0, writes: 0, leaseReads: 0, indexReads: 0, replicaReads: 0, messagesIn: 0,
     messagesRefused: 0,
     messagesOut: 0, splits: 0, merges: 0, snapshotsSent: 0, snapshotsReceived: 0, snapshotsFailed: 0,
-    elections: 0, salvaged: 0, diskHungMs: 0, appendsRefused: 0, snapshotsRefused: 0, followersDemoted: 0, transfersDeferred: 0,
+    elections: 0, unsafeRecoveries: 0, diskHungMs: 0, appendsRefused: 0, snapshotsRefused: 0, followersDemoted: 0, transfersDeferred: 0,
     snapshotsDelegated: 0, snapshotFallbacks: 0,
   }
   /** Replicas with unreadable metadata. They send nothing, so that they cannot break an earlier promise, until they are replaced. */

@@ -14,7 +14,7 @@ import { storeConfigMistakes, storeLimits } from './config.js'
 import { ContainedReader, containOptions } from './contained-callbacks.js'
 import { DiskWatch } from './health/disk-watch.js'
 import { ExpirySweeper } from './gc/expiry-sweeper.js'
-import { peerInfo, storeFigures, storeStats } from './figures.js'
+import { peerInfo, storeMetrics, storeStats } from './metrics.js'
 import { HandOver } from './peer/hand-over.js'
 import { Hibernation } from './peer/hibernation.js'
 import { watchForHungDisk } from './health/hung-disk.js'
@@ -31,13 +31,13 @@ import type { PeerContext } from './peer/peer.js'
 import { PeerTicks } from './peer/peer-ticks.js'
 import { Quarantine } from './health/quarantine.js'
 import { Recovery, writeFirstRegion } from './recovery/recovery.js'
-import { RegionBeats } from './heartbeat/region-beats.js'
+import { RegionHeartbeats } from './heartbeat/region-heartbeats.js'
 import { PeerView } from './read/region-view.js'
 import type { ViewSource } from './read/region-view.js'
 import { ReplicaReads } from './read/replica-reads.js'
 import { leaderFor, replicaFor, staleReadRefusal } from './requests.js'
 import { deleteRows } from './write/row-deletes.js'
-import { Salvage } from './recovery/salvage.js'
+import { UnsafeRecovery } from './recovery/unsafe-recovery.js'
 import { StoreShared } from './shared.js'
 import { SnapshotArrivals } from './snapshot/snapshot-arrivals.js'
 import { SnapshotInstaller } from './snapshot/snapshot-installer.js'
@@ -67,7 +67,7 @@ class Store implements StoreApi {
   readonly #hibernation: Hibernation
   readonly #jointExit: JointExit
   readonly #merges: Merges
-  readonly #beats: RegionBeats
+  readonly #heartbeats: RegionHeartbeats
   readonly #quarantine: Quarantine
   readonly #sender: SnapshotSender
   readonly #receiver: SnapshotReceiver
@@ -85,7 +85,7 @@ class Store implements StoreApi {
   #sentElsewhere = 0
   #isStarted = false
   readonly checks: CheckPoints
-  readonly salvage: Salvage
+  readonly unsafeRecovery: UnsafeRecovery
   readonly snapshots: StoreApi['snapshots']
 
   constructor(deps: StoreDependencies) {
@@ -107,12 +107,12 @@ class Store implements StoreApi {
     this.#hibernation = new Hibernation(shared)
     this.#handOver = new HandOver(shared, this.#turn)
     this.#jointExit = new JointExit(shared, this.#turn, this.#handOver)
-    const changed = (peer: Peer): void => { this.#beats.changed(peer) }
+    const changed = (peer: Peer): void => { this.#heartbeats.changed(peer) }
     this.#lifecycle = new Lifecycle(shared, this.#context, this.#turn, changed)
     this.#merges = new Merges({ shared, turn: this.#turn, lifecycle: this.#lifecycle, handOver: this.#handOver, changed })
     const tools = { turn: this.#turn, splits: this.#splits, handOver: this.#handOver, merges: this.#merges, changed }
     const operators = new Operators(shared, tools)
-    this.#beats = new RegionBeats(shared, {
+    this.#heartbeats = new RegionHeartbeats(shared, {
       snapshotBytesTo: (peer, to) => this.#sender.bytesSentTo(peer, to.peerId), onOperator: operator => { operators.carryOut(operator) },
     })
     this.#quarantine = new Quarantine(shared, { handOver: (peer, orAny) => this.#handOver.handOverToAny(peer, orAny) !== undefined })
@@ -132,9 +132,11 @@ class Store implements StoreApi {
       step: (peer, envelope) => { this.#step(peer, envelope) },
     })
     this.checks = new CheckPoints(shared, this.#turn, this.#quarantine)
-    this.salvage = new Salvage({ shared, turn: this.#turn, lifecycle: this.#lifecycle, context: this.#context, installer: this.#installer })
+    this.unsafeRecovery = new UnsafeRecovery({
+      shared, turn: this.#turn, lifecycle: this.#lifecycle, context: this.#context, installer: this.#installer,
+    })
     this.#ticks = new PeerTicks({
-      shared, turn: this.#turn, hibernation: this.#hibernation, quarantine: this.#quarantine, beats: this.#beats,
+      shared, turn: this.#turn, hibernation: this.#hibernation, quarantine: this.#quarantine, heartbeats: this.#heartbeats,
       lifecycle: this.#lifecycle,
     })
     this.#logGc = new LogGc(shared)
@@ -153,7 +155,7 @@ class Store implements StoreApi {
     return {
       onRole: peer => { this.#onRole(peer) },
       onLeading: peer => {
-        this.#beats.changed(peer)
+        this.#heartbeats.changed(peer)
         this.#jointExit.look(peer)
         this.#splitChecker.note(peer)
         this.#shared.observers.leading(peer)
@@ -203,7 +205,7 @@ class Store implements StoreApi {
     }
     this.#isStarted = true
     this.#installer.settleWiped(recovered.wiped.map(id => peers.get(id)!))
-    for (const one of recovered.doomed) this.#lifecycle.bury(one)
+    for (const one of recovered.doomed) this.#lifecycle.tombstone(one)
     env.log('info', 'store.recovered', {
       regions: peers.size, entries: recovered.entriesReplayed, ms: Math.round(env.clock.monotonicMs() - startedMs),
     })
@@ -217,7 +219,7 @@ class Store implements StoreApi {
     this.#every(1_000, () => { this.#loads.run() })
     this.#every('regionHeartbeatMs', () => {
       this.#shared.reclaimer.run()
-      this.#beats.report()
+      this.#heartbeats.report()
     })
     this.#every('storeHeartbeatMs', () => { deps.pd.storeHeartbeat(this.stats()) })
     this.#shared.guarded(() => { deps.pd.storeHeartbeat(this.stats()) })
@@ -433,7 +435,7 @@ class Store implements StoreApi {
     if (mistake === undefined) {
       this.#hibernation.heard(peer, envelope)
       this.#turn.lazyFollowers.onMessage(peer, envelope.message)
-      if (peer.damaged.size > damaged) this.#beats.changed(peer)
+      if (peer.damaged.size > damaged) this.#heartbeats.changed(peer)
       return
     }
     const { counters, env } = this.#shared
@@ -461,7 +463,7 @@ class Store implements StoreApi {
   onLinkUp(storeId: StoreId): void { for (const part of [this.#shared.neighbours, this.#hibernation]) part.onLinkUp(storeId) }
 
   onConfigChanged(): void { for (const peer of this.#shared.peers.values()) if (peer.isLeader) this.#splitChecker.note(peer) }
-  onPdForgot(): void { if (this.#isStarted) this.#shared.guarded(() => { this.#beats.retell() }) }
+  onPdForgot(): void { if (this.#isStarted) this.#shared.guarded(() => { this.#heartbeats.resend() }) }
 
   observe(observer: RegionObserver): void { this.#shared.observers.add(observer) }
 
@@ -486,7 +488,7 @@ class Store implements StoreApi {
   }
 
   metrics(): Readonly<Record<string, number>> {
-    return storeFigures({
+    return storeMetrics({
       shared: this.#shared, pump: this.#turn.pump, lifecycle: this.#lifecycle, quarantine: this.#quarantine, sweeper: this.#sweeper,
       versions: this.#versions, disk: this.#disk, sender: this.#sender, receiver: this.#receiver, pressure: this.#pressure,
     })

@@ -195,8 +195,8 @@ export class Turn {
    *   that the log does not have yet, so its current commit index must not be stored.
    */
   #store(peer: Peer, asked: Message, mustSync: boolean, commit: LogIndex, work: Gathered): void {
-    if (asked.term > peer.toldTerm) {
-      peer.toldTerm = asked.term
+    if (asked.term > peer.notifiedTerm) {
+      peer.notifiedTerm = asked.term
       this.#shared.observers.term(peer.regionId, asked.term)
     }
     if (peer.isInstalling) {

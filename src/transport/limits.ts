@@ -15,9 +15,9 @@ export const transportLimits = {
   /** The time allowed for each step of a dial: TCP, TLS, the WebSocket upgrade, and the other side's Hello. */
   handshakeMsMax: 3_000,
   /** The interval of liveness checks on a connection. */
-  beatMs: 1_000,
+  tickMs: 1_000,
   /** After this many intervals without any input, despite pings, the connection is considered dead. */
-  silentBeatsMax: 3,
+  silentTicksMax: 3,
   /** A server that receives bytes and has had nothing to send for this long sends a Receipt. */
   receiptMs: 400,
   /** A ping that takes this much longer than two round trips is queued behind data. */

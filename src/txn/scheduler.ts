@@ -69,7 +69,7 @@ interface Held {
   isDecided: boolean
 }
 
-const crowded = err<ServerError>({ kind: 'ServerIsBusy', reason: 'too many transactions are in progress', backoffMs: 20 })
+const overloaded = err<ServerError>({ kind: 'ServerIsBusy', reason: 'too many transactions are in progress', backoffMs: 20 })
 const emptied = err<ServerError>({ kind: 'ServerIsBusy', reason: 'a range of rows is being deleted', backoffMs: 20 })
 const late: ServerError = { kind: 'DeadlineExceeded' }
 /** The limit on commands that wait for a latch or for Raft. */
@@ -102,14 +102,14 @@ export class Scheduler {
   get running(): number { return this.#running }
 
   run<Request, Value>(command: Command<Request, Value>): void {
-    if (this.#running >= commandsMax) return command.done(crowded)
+    if (this.#running >= commandsMax) return command.done(overloaded)
     this.#running++
     if (!this.#ports.store.isBusy) return this.#start(command)
     command.context.trace?.enter(Stage.queue)
     this.#patience.wait(Math.min(this.#patience.end(), command.untilMs), hasRoom => {
       if (hasRoom) return this.#start(command)
       this.#running--
-      command.done(crowded)
+      command.done(overloaded)
     })
   }
 

@@ -113,8 +113,8 @@ export class ProcessCluster {
     const stores = await Promise.all(Array.from({ length: options.stores }, async (_, index) => {
       const at = memberCount * 3 + index * 3
       if (hasRelays) await relays.open(address(at), address(at + 2))
-      const door = hasRelays ? ['--addr', address(at + 2), '--advertise-addr', address(at)] : ['--addr', address(at)]
-      return node('store', index, at, [...door, '--status-addr', address(at + 1), '--pd', members.map(member => member.address).join(),
+      const addr = hasRelays ? ['--addr', address(at + 2), '--advertise-addr', address(at)] : ['--addr', address(at)]
+      return node('store', index, at, [...addr, '--status-addr', address(at + 1), '--pd', members.map(member => member.address).join(),
         ...(options.flags ?? [])])
     }))
     // Compiled here if need be, where the progress is visible and no start-up deadline is running.

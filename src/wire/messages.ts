@@ -18,8 +18,8 @@ import type { RaftEnvelope, SnapshotRequests, SnapshotResponses } from './raft-m
 import type { ScheduleRequests, ScheduleResponses, StoreLoad } from './schedule-messages.js'
 import type { BulkRequests, BulkResponses } from './bulk-messages.js'
 import type { LockQueue, TxnRequests, TxnResponses } from './txn-messages.js'
-import type { UpkeepRequests, UpkeepResponses } from './upkeep-messages.js'
-import type { StoreVitals } from './vitals-messages.js'
+import type { MaintenanceRequests, MaintenanceResponses } from './maintenance-messages.js'
+import type { StoreVitals } from './latency-messages.js'
 
 export type { GcBarrier, GcStatus, LockQueue, Member, PdPosition, RequestContext, RequestExtras }
 
@@ -267,7 +267,7 @@ export interface StoreSurvey {
 }
 
 /** The request of each RPC. Its response frame has the same request id and carries Result<Responses[N], ServerError>. */
-export interface Requests extends TxnRequests, BulkRequests, MemberRequests, UpkeepRequests, ScheduleRequests, QueryRequests,
+export interface Requests extends TxnRequests, BulkRequests, MemberRequests, MaintenanceRequests, ScheduleRequests, QueryRequests,
   SnapshotRequests {
   // store: raw keys
   RawGet: { readonly context: RequestContext; readonly key: Uint8Array }
@@ -341,7 +341,7 @@ export interface RouteAnswer {
   readonly heardMsAgo: number
 }
 
-export interface Responses extends TxnResponses, BulkResponses, MemberResponses, UpkeepResponses, ScheduleResponses, QueryResponses,
+export interface Responses extends TxnResponses, BulkResponses, MemberResponses, MaintenanceResponses, ScheduleResponses, QueryResponses,
   SnapshotResponses {
   RawGet: Explainable & { readonly value: Uint8Array | undefined }
   RawPut: Explainable

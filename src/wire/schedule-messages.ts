@@ -67,7 +67,7 @@ export interface SchedulingStatus {
   readonly stores: readonly StoreStatus[]
 }
 
-export interface SchedulingWish {
+export interface SchedulingRequest {
   /** add, remove, pause, resume or limit */
   readonly action: string
   /** Such as `balance-leader`, `evict-leader-4` or `scatter-range-orders`. pause and resume also accept `all`. */
@@ -128,7 +128,7 @@ interface Nothing { readonly kind?: undefined }
 
 export interface ScheduleRequests {
   GetScheduling: Nothing
-  ChangeScheduling: SchedulingWish
+  ChangeScheduling: SchedulingRequest
   /** An empty list means all regions. */
   GetOperators: { readonly regionIds: readonly RegionId[] }
   /** `subject` is region, store or scheduler, and `name` is its id or name. */

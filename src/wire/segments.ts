@@ -1,4 +1,4 @@
-/** The two frames that pace a connection. Unlike all others they have no FlatBuffers body (docs/wire-protocol.md, "Segments and receipts"). */
+/** The two frames that pace a connection. They alone have no FlatBuffers body (docs/wire-protocol.md, "Segments and receipts"). */
 import { emptyBytes } from '../common/bytes.js'
 import { crc32c } from './crc32c.js'
 import { frameHeaderBytes, frameMagic } from './frame.js'

@@ -106,7 +106,7 @@ t.test('coprocessor load follows the coprocessor\'s metrics', async t => {
   const details = { waitMs: 0, processMs: 250, rows: 900, bytes: 0, versions: 0 }
   metrics.record({ ok: true, value: { kind: 'data', data: utf8('x'), resume: undefined, dataVersion: undefined, details } }, 1)
   metrics.record({ ok: false, error: { kind: 'DeadlineExceeded' } }, 1)
-  t.same(coprocessorLoad(metrics.figures()), { succeeded: 1, failed: 1, processMs: 250, rows: 900, tasks: 0 })
+  t.same(coprocessorLoad(metrics.metrics()), { succeeded: 1, failed: 1, processMs: 250, rows: 900, tasks: 0 })
 })
 
 t.test('every PD member has its own figures, through any member', async t => {

@@ -10,7 +10,7 @@ import { countText, durationText } from '../../src/dashboard/format.js'
 import { startCluster } from '../../src/server/cluster.js'
 import { patienceMs, sleep, waitFor } from '../../src/verify/waiting.js'
 import type { HotRegion, OperatorRecord } from '../../src/wire/schedule-messages.js'
-import type { SlowRequest } from '../../src/wire/vitals-messages.js'
+import type { SlowRequest } from '../../src/wire/latency-messages.js'
 import { folder, isRunning, karst, patientElections } from '../cli/kit.js'
 import { launch, playground, repeat, splitAt, Viewer } from '../../bench/dashboard/browser.js'
 

@@ -120,8 +120,8 @@ void t.test('the room of the log in memory is given back', t => {
   const disk: number[] = []
   for (let i = 0; i < 3000; i++) {
     for (const batch of round(i, last, () => new OpBatch())) space.append(batch.take(), batch.bytes)
-    live.push(space.figures.liveBytes)
-    disk.push(space.figures.diskBytes)
+    live.push(space.usage.liveBytes)
+    disk.push(space.usage.diskBytes)
   }
   t.ok(isFlat(live) && isFlat(disk), `live ${live.at(-1)}, disk ${disk.at(-1)}`)
   t.end()

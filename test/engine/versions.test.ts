@@ -87,7 +87,7 @@ for (const kind of kinds) {
     for (const horizon of [tsEnd / 3, tsEnd / 2, tsEnd].map(at => ts(BigInt(at)))) {
       const before = writesOf(engine)
       const rule = new GcRule(horizon)
-      const verdicts = before.map(row => ({ row, verdict: rule.judge(row) }))
+      const verdicts = before.map(row => ({ row, verdict: rule.classify(row) }))
       const isPlain = ({ row, verdict }: (typeof verdicts)[number]): boolean => verdict === 'drop' && longValueKey(row) === undefined
       engine.setHorizon(horizon)
       kind.compactAll(engine)
@@ -103,7 +103,7 @@ for (const kind of kinds) {
       }
       if (ended.count > 0) await submitted(engine, ended.finish())
       const again = new GcRule(horizon)
-      t.ok(writesOf(engine).every(row => again.judge(row) === 'keep'))
+      t.ok(writesOf(engine).every(row => again.classify(row) === 'keep'))
       t.equal(keysOf(engine, Cf.Write), verdicts.filter(({ verdict }) => verdict === 'keep').map(({ row }) => toHex(row.key)).join('\n'))
       await flushed(engine)
     }

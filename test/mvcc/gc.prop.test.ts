@@ -35,7 +35,7 @@ function remove(engine: MemEngine, garbage: readonly Garbage[]): void {
 function compactSome(engine: MemEngine, horizon: Ts, random: Random): void {
   const rule = new GcRule(horizon)
   const met = rowsOf(engine).filter(() => random.below(3) > 0)
-  remove(engine, met.filter(row => rule.judge(row) === 'drop').flatMap(row => {
+  remove(engine, met.filter(row => rule.classify(row) === 'drop').flatMap(row => {
     const value = longValueKey(row)
     return [{ cf: Cf.Write, key: row.key }, ...value === undefined ? [] : [{ cf: Cf.Default, key: value }]]
   }))
@@ -75,7 +75,7 @@ const deleted = (startTs: number): Write => newWrite(WriteType.Delete, ts(BigInt
 const locked = (startTs: number, change = unknownChange): Write => newWrite(WriteType.Lock, ts(BigInt(startTs)), undefined, change, 0n)
 const verdicts = (horizon: number, ...rows: readonly Row[]): string => {
   const rule = new GcRule(ts(BigInt(horizon)))
-  return rows.map(row => rule.judge(row)).join(' ')
+  return rows.map(row => rule.classify(row)).join(' ')
 }
 
 t.test('the version that the horizon sees stays, to the tick', async t => {

@@ -108,11 +108,11 @@ t.test('a late report does not bring a merged region back into the hole of a lat
   const peers = [peer(1, 1)]
   const merged = { id: 1, start: 'a', end: 'b', version: 2, peers }
   for (const shape of [merged, { id: 2, start: 'a', end: 'd', version: 4, peers }, { id: 2, start: 'c', end: 'd', version: 5, peers }]) {
-    t.equal(tree.putBeat(beat(shape)), 'accepted')
+    t.equal(tree.putHeartbeat(beat(shape)), 'accepted')
   }
   t.equal(tree.putRegion(region(merged), peers[0]!.peerId), 'stale', 'the report of its split')
-  t.equal(tree.putBeat(beat(merged)), 'stale', 'its heartbeat')
-  t.equal(tree.putBeat(beat({ id: 3, start: 'a', end: 'c', version: 5, peers })), 'accepted')
+  t.equal(tree.putHeartbeat(beat(merged)), 'stale', 'its heartbeat')
+  t.equal(tree.putHeartbeat(beat({ id: 3, start: 'a', end: 'c', version: 5, peers })), 'accepted')
 })
 
 t.test('the region tree agrees with a list: puts, overlaps, stale heartbeats, lookups, scans, counts', async t => {
@@ -136,7 +136,7 @@ t.test('the region tree agrees with a list: puts, overlaps, stale heartbeats, lo
         peers: [peer(1, 1 + below(4)), peer(2, 5 + below(3))], term: 1 + below(4),
       }
       const wanted = naive.put(region(shape), shape.term, from, Math.min(from + wide, keys))
-      const got = tree.putBeat(beat(shape)) === 'accepted'
+      const got = tree.putHeartbeat(beat(shape)) === 'accepted'
       if (wanted !== got) throw new Error(`seed ${seed} step ${step}: ${got}`)
       if (got) accepted++
       else stale++

@@ -6,7 +6,7 @@ import type { ModelMove } from '../../src/sim/pd-model/model-groups.js'
 import type { ModelStore } from '../../src/sim/pd-model/model-store.js'
 import { PdModel } from '../../src/sim/pd-model/model.js'
 import type { Requests, Responses, RpcName, RpcResult } from '../../src/wire/messages.js'
-import type { Explanation, SchedulingWish, StoreStatus } from '../../src/wire/schedule-messages.js'
+import type { Explanation, SchedulingRequest, StoreStatus } from '../../src/wire/schedule-messages.js'
 import { ask } from './kit.js'
 
 export const minute = 60_000
@@ -40,7 +40,7 @@ export class Model extends PdModel {
     return result.value
   }
 
-  steer(action: string, scheduler: string, more: Partial<SchedulingWish> = {}): void { this.must('ChangeScheduling', wish(action, scheduler, more)) }
+  steer(action: string, scheduler: string, more: Partial<SchedulingRequest> = {}): void { this.must('ChangeScheduling', wish(action, scheduler, more)) }
   explain(subject: string, name: string | number): Explanation { return this.must('Explain', { subject, name: String(name) }) }
   status({ storeId }: ModelStore): StoreStatus { return this.must('GetScheduling', {}).stores.find(one => one.storeId === storeId)! }
 
@@ -63,7 +63,7 @@ export class Model extends PdModel {
   movesOf(of: ModelMove['of']): readonly ModelMove[] { return this.groups.moves.filter(move => move.of === of) }
 }
 
-export const wish = (action: string, scheduler: string, more: Partial<SchedulingWish> = {}): SchedulingWish =>
+export const wish = (action: string, scheduler: string, more: Partial<SchedulingRequest> = {}): SchedulingRequest =>
   ({ action, scheduler, start: emptyBytes, end: emptyBytes, storeId: 0, limit: 0, ...more })
 
 export const rangeOf = (values: readonly number[]): number => Math.max(...values) - Math.min(...values)

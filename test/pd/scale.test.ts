@@ -32,10 +32,10 @@ t.test('many regions: memory per region, heartbeats and lookups', async t => {
     peers: [peer(3 * i + 1, 1 + (i % 100)), peer(3 * i + 2, 101 + (i % 100)), peer(3 * i + 3, 201 + (i % 100))],
   })
   const at = performance.now()
-  for (const i of order) tree.putBeat(shape(i, 1, 5))
+  for (const i of order) tree.putHeartbeat(shape(i, 1, 5))
   const first = performance.now() - at
   const again = performance.now()
-  for (const i of order) tree.putBeat(shape(i, 1, 6))
+  for (const i of order) tree.putHeartbeat(shape(i, 1, 6))
   const second = performance.now() - again
   collect()
   const after = process.memoryUsage()

@@ -16,12 +16,12 @@ const limits: ListenerLimits = { sockets: usedSockets(), connectionsMax: 50, con
 
 t.test('clients of one address fill their share and no more; peers of that address still come', t => {
   const admission = new Admission(limits)
-  const come = (standing: 'client' | 'peer'): boolean => admission.comes('a') && admission.admit('a', standing) === standing
+  const come = (standing: 'client' | 'peer'): boolean => admission.onOpen('a') && admission.admit('a', standing) === standing
   t.equal(Array.from({ length: 20 }, () => come('client')).filter(Boolean).length, 20)
   t.notOk(come('client'), 'the address has its share')
-  admission.goes('a', 'refused')
+  admission.onClose('a', 'refused')
   for (let peer = 0; peer < 10; peer++) t.ok(come('peer'), `peer ${peer}`)
-  admission.goes('a', 'client')
+  admission.onClose('a', 'client')
   t.ok(come('client'), 'one went')
   t.match(admission.metrics(), { transport_clients: 20, transport_peers: 10, transport_strangers: 0, transport_refused_connections_total: 1 })
   t.end()
@@ -29,13 +29,13 @@ t.test('clients of one address fill their share and no more; peers of that addre
 
 t.test('strangers and clients of many addresses leave the share of peers alone; nothing is kept of those who went', t => {
   const admission = new Admission({ ...limits, connectionsMax: 1_000 })
-  for (let at = 0; at < 900; at++) t.ok(admission.comes(`a${at}`) && admission.admit(`a${at}`, 'client') === 'client')
-  t.ok(admission.comes('b'), 'it may be a peer')
+  for (let at = 0; at < 900; at++) t.ok(admission.onOpen(`a${at}`) && admission.admit(`a${at}`, 'client') === 'client')
+  t.ok(admission.onOpen('b'), 'it may be a peer')
   t.equal(admission.admit('b', 'client'), 'refused')
-  t.ok(admission.comes('b'), 'another of its address may be one')
+  t.ok(admission.onOpen('b'), 'another of its address may be one')
   t.equal(admission.admit('b', 'peer'), 'peer')
   let strangers = 0
-  while (strangers < 1_000 && admission.comes('c')) strangers++
+  while (strangers < 1_000 && admission.onOpen('c')) strangers++
   t.ok(strangers <= 64, `${strangers} may try to prove themselves at a time`)
   t.end()
 })

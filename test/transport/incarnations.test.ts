@@ -20,18 +20,18 @@ class Node {
   readonly downs: number[] = []
   superseded = 0
   readonly links: RaftLinksHandle
-  readonly #bearers = new Incarnations()
+  readonly #incarnations = new Incarnations()
 
   constructor(readonly world: FakeWorld, readonly address: string, readonly own: Hello, readonly book: Map<number, string>) {
     this.links = createRaftLinks({
-      env: world.env(address), secret, bearers: this.#bearers, hello: () => own, addressOf: to => book.get(to),
+      env: world.env(address), secret, incarnations: this.#incarnations, hello: () => own, addressOf: to => book.get(to),
       onDown: to => { this.downs.push(to) }, onSuperseded: () => { this.superseded++ },
     })
   }
 
   async serve(): Promise<this> {
     await listenRpc({
-      env: this.world.env(this.address), address: this.address, secret, bearers: this.#bearers, hello: () => this.own, handlers: {},
+      env: this.world.env(this.address), address: this.address, secret, incarnations: this.#incarnations, hello: () => this.own, handlers: {},
       onRaft: ({ from, epoch }) => { this.got.push(`${from.storeId}: ${epoch.confVer}`) },
     })
     return this
@@ -92,11 +92,11 @@ let drawn = 0
 const random = { float: () => 0.5, below: () => 0, bytes: (count: number) => new Uint8Array(count).fill(++drawn) }
 
 t.test('word of a newer life is proved: nobody between the two can end a store, or make it pass for another life', t => {
-  const bearers = new Incarnations()
-  bearers.enter(life(1, 20), () => {})
+  const incarnations = new Incarnations()
+  incarnations.enter(life(1, 20), () => {})
   const dial = (incarnation: number): DiallerHandshake => new DiallerHandshake(random, () => life(1, incarnation), secret)
   const answerTo = (greeting: Hello): { readonly accept: AcceptorHandshake; readonly answer: Hello } => {
-    const accept = new AcceptorHandshake(random, () => life(2, 1), secret, bearers)
+    const accept = new AcceptorHandshake(random, () => life(2, 1), secret, incarnations)
     const outcome = accept.onHello(greeting)
     if (!('answer' in outcome)) throw new Error(outcome.reason)
     return { accept, answer: outcome.answer }
@@ -118,7 +118,7 @@ t.test('word of a newer life is proved: nobody between the two can end a store, 
   const raised = answerTo({ ...present.greeting, incarnation: 1_000 })
   t.match(present.onHello(raised.answer), { isForged: true })
   t.match(raised.accept.onProof(new Uint8Array(32)), { isForged: true })
-  t.equal(bearers.newerThan(life(1, 20)), undefined, 'nothing was learned of it')
+  t.equal(incarnations.newerThan(life(1, 20)), undefined, 'nothing was learned of it')
   t.end()
 })
 

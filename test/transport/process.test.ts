@@ -64,7 +64,7 @@ t.test('a server is killed and comes back on its port at once: link down in mome
   t.match(await Promise.all(lost), lost.map(() => ({ answered: false, failure: { kind: 'ConnectionLost', sent: true } })))
   await until('down', () => events.length === 2)
   const downMs = events[1]!.atMs - goneAtMs
-  t.ok(downMs < transportLimits.beatMs * (transportLimits.silentBeatsMax - 1), `down after ${downMs} ms, not because it is silent`)
+  t.ok(downMs < transportLimits.tickMs * (transportLimits.silentTicksMax - 1), `down after ${downMs} ms, not because it is silent`)
   const again = await serve(address)
   t.equal(again.address, address)
   let answered = false

@@ -17,7 +17,7 @@ import { addResolved } from './ctl-resolved.js'
 import { addScheduling } from './ctl-scheduler.js'
 import { addSlow } from './ctl-slow.js'
 import { addStatus, silentStores, stateText } from './ctl-status.js'
-import { addStoreLife, obstaclesOf } from './ctl-store-life.js'
+import { addStoreLifecycle, obstaclesOf } from './ctl-store-lifecycle.js'
 import { addUnsafeRecover, adviseUnsafeRecovery } from './ctl-unsafe-recover.js'
 import { printJson, printLine, printTable } from '../output.js'
 import { timeoutHelp } from '../time-limit.js'
@@ -136,7 +136,7 @@ function addStores(ctl: Command): void {
       })
     })
   addStoreLabels(store)
-  addStoreLife(store)
+  addStoreLifecycle(store)
   const states = [['offline', 'start moving a store\'s replicas to other stores'], ['up', 'return an offline store to service'],
     ['tombstone', 'remove an offline store permanently']] as const
   for (const [state, about] of states) {

@@ -61,7 +61,7 @@ export class LockResolver {
     const plus = (known: readonly Ts[], ts: Ts): Ts[] => [...known, ts].slice(-Math.max(passesMax, known.length, 2 * met.length))
     for (const locks of groupsOf(met)) {
       const [lock] = locks as [LockInfo]
-      const verdict = await this.#judge(lock, passes.ts, deadline)
+      const verdict = await this.#checkStatus(lock, passes.ts, deadline)
       if (verdict.kind === 'alive' || verdict.kind === 'stray') living = lock
       else if (verdict.kind === 'ended' && verdict.commitTs !== tsZero && verdict.commitTs <= passes.ts) {
         passes.committed = plus(passes.committed, lock.lockVersion)
@@ -104,7 +104,7 @@ export class LockResolver {
 
   /** @returns whether the locks are gone */
   async #remove(group: readonly LockInfo[], deadline: Deadline): Promise<boolean> {
-    const verdict = await this.#judge(group[0]!, tsZero, deadline)
+    const verdict = await this.#checkStatus(group[0]!, tsZero, deadline)
     if (verdict.kind === 'ended') return await this.#finish(group, verdict.commitTs, deadline)
     if (verdict.kind === 'stray') await this.#giveBack(group, verdict.isAll, deadline)
     return verdict.kind === 'stray'
@@ -115,7 +115,7 @@ export class LockResolver {
    * can still commit (0: unknown). That one is pushed above `readTs` where the transaction allows it.
    */
   async status(lock: LockInfo, readTs: Ts, deadline: Deadline): Promise<{ readonly commitTs: Ts } | { readonly minCommitTs: Ts }> {
-    const verdict = await this.#judge(lock, readTs, deadline)
+    const verdict = await this.#checkStatus(lock, readTs, deadline)
     return verdict.kind === 'stray' ? { minCommitTs: tsZero } : verdict
   }
 
@@ -126,7 +126,7 @@ export class LockResolver {
       useAsyncCommit: false, minCommitTs: tsZero, secondaries: [],
     }
     for (const backoff = this.#calls.backoff(); ;) {
-      const verdict = await this.#judge(lock, tsZero, deadline)
+      const verdict = await this.#checkStatus(lock, tsZero, deadline)
       if (verdict.kind === 'ended') return verdict.commitTs
       await this.#wait(lock, deadline, backoff)
     }
@@ -137,7 +137,7 @@ export class LockResolver {
   }
 
   /** @param readTs  0: the caller is a writer */
-  async #judge(lock: LockInfo, readTs: Ts, deadline: Deadline): Promise<Verdict> {
+  async #checkStatus(lock: LockInfo, readTs: Ts, deadline: Deadline): Promise<Verdict> {
     const { lockVersion: lockTs, primaryLock: primary } = lock
     const known = this.#fates.get(txnOf(lock))
     const resolvingPessimisticLock = lock.lockType === 'PessimisticLock'

@@ -13,7 +13,7 @@ import { ttlFrom } from './keeper.js'
 import type { LockResolver } from './lock-resolver.js'
 import type { TakenLock } from './write-buffer.js'
 
-export interface LockWish {
+export interface LockRequest {
   readonly key: Uint8Array
   readonly shouldNotExist: boolean
 }
@@ -44,7 +44,7 @@ interface LockParts { readonly calls: TxnCalls; readonly resolver: LockResolver;
 interface Met { living: LockInfo | undefined }
 
 interface How extends LockWait { readonly forUpdateTs: Ts }
-interface Round { readonly errors: readonly KeyError[]; readonly left: readonly LockWish[] }
+interface Round { readonly errors: readonly KeyError[]; readonly left: readonly LockRequest[] }
 
 /**
  * Several keys are locked at one timestamp, which fails if any has changed since. After this many conflicts, each key is locked
@@ -79,16 +79,16 @@ export class PessimisticLocks {
    *
    * @throws LockTimeoutError, DeadlockError, WriteConflictError, KeyExistsError, TxnLostError, or any request error
    */
-  async take(wishes: readonly LockWish[], primary: Uint8Array, wait: LockWait): Promise<TakenLock[]> {
+  async take(keyLocks: readonly LockRequest[], primary: Uint8Array, wait: LockWait): Promise<TakenLock[]> {
     const taken: TakenLock[] = []
     const met: Met = { living: undefined }
     try {
-      await this.#rounds(wishes, primary, wait, taken, met)
+      await this.#rounds(keyLocks, primary, wait, taken, met)
       this.#owner.checkRoom(taken)
       return taken
     } catch (error) {
       // This includes the locks whose response was lost.
-      void this.#background.run(() => this.#giveBackNow(wishes.map(wish => wish.key), this.#owner.ttlMs))
+      void this.#background.run(() => this.#giveBackNow(keyLocks.map(lock => lock.key), this.#owner.ttlMs))
       if (!(error instanceof TimeoutError) || met.living === undefined) throw error
       throw new LockTimeoutError(userKey(met.living.key), met.living.lockVersion, wait.deadline.timeoutMs)
     }
@@ -101,16 +101,16 @@ export class PessimisticLocks {
    * @throws TxnLostError
    */
   async confirm(held: readonly Pick<TakenLock, 'key' | 'forUpdateTs'>[], primary: Uint8Array, deadline: Deadline): Promise<void> {
-    const byTs = new Map<Ts, LockWish[]>()
+    const byTs = new Map<Ts, LockRequest[]>()
     for (const { key, forUpdateTs } of held) {
       if (!byTs.has(forUpdateTs)) byTs.set(forUpdateTs, [])
       byTs.get(forUpdateTs)!.push({ key, shouldNotExist: false })
     }
     const groups = [...byTs]
     for (let at = 0; at < groups.length; at += requestsAtOnceMax) {
-      await allEnded(groups.slice(at, at + requestsAtOnceMax).map(async ([forUpdateTs, wishes]) => {
+      await allEnded(groups.slice(at, at + requestsAtOnceMax).map(async ([forUpdateTs, keyLocks]) => {
         const how = { deadline, waitMs: 0, forUpdateTs, unchangedSince: forUpdateTs, withValues: false }
-        const { errors: [error] } = await this.#ask(wishes, primary, how, [])
+        const { errors: [error] } = await this.#ask(keyLocks, primary, how, [])
         if (error === undefined) return
         const key = error.kind === 'WriteConflict' ? error.key : lockOf(error)?.key
         if (key === undefined) throw txnErrorOf(error, this.#owner.startTs)
@@ -119,12 +119,12 @@ export class PessimisticLocks {
     }
   }
 
-  async #rounds(wishes: readonly LockWish[], primary: Uint8Array, wait: LockWait, taken: TakenLock[], met: Met): Promise<void> {
+  async #rounds(keyLocks: readonly LockRequest[], primary: Uint8Array, wait: LockWait, taken: TakenLock[], met: Met): Promise<void> {
     const startedAtMs = this.#calls.nowMs
     let slice = firstWaitMs
     let conflicts = 0
     let hotKeys: HotKeys | undefined
-    for (let wanted = wishes; wanted.length > 0;) {
+    for (let wanted = keyLocks; wanted.length > 0;) {
       this.#checkEnd()
       const { timeoutMs } = this.#calls.settings('read', wait.deadline, 'waiting for locks of other transactions')
       const waitMs = Math.max(0, Math.min(slice, startedAtMs + wait.waitMs - this.#calls.nowMs, timeoutMs - 10))
@@ -166,20 +166,20 @@ export class PessimisticLocks {
     return await this.#calls.timestamp(deadline)
   }
 
-  async #askEach(wishes: readonly LockWish[], primary: Uint8Array, how: How, taken: TakenLock[]): Promise<Round> {
-    for (let at = 0; at < wishes.length;) {
+  async #askEach(keyLocks: readonly LockRequest[], primary: Uint8Array, how: How, taken: TakenLock[]): Promise<Round> {
+    for (let at = 0; at < keyLocks.length;) {
       this.#checkEnd()
-      const rounds = await allEnded(wishes.slice(at, at += requestsAtOnceMax).map(wish => this.#ask([wish], primary, how, taken)))
+      const rounds = await allEnded(keyLocks.slice(at, at += requestsAtOnceMax).map(lock => this.#ask([lock], primary, how, taken)))
       const errors = rounds.flatMap(round => round.errors)
-      if (errors.length > 0) return { errors, left: rounds.flatMap(round => round.left).concat(wishes.slice(at)) }
+      if (errors.length > 0) return { errors, left: rounds.flatMap(round => round.left).concat(keyLocks.slice(at)) }
     }
     return { errors: [], left: [] }
   }
 
-  async #ask(wishes: readonly LockWish[], primary: Uint8Array, how: How, taken: TakenLock[]): Promise<Round> {
+  async #ask(keyLocks: readonly LockRequest[], primary: Uint8Array, how: How, taken: TakenLock[]): Promise<Round> {
     const errors: KeyError[] = []
-    const left: LockWish[] = []
-    const take = (part: readonly LockWish[], answer: Responses['KvPessimisticLock']): void => {
+    const left: LockRequest[] = []
+    const take = (part: readonly LockRequest[], answer: Responses['KvPessimisticLock']): void => {
       errors.push(...answer.errors)
       if (answer.errors.length > 0) left.push(...part)
       else part.forEach(({ key }, at) => {
@@ -188,21 +188,21 @@ export class PessimisticLocks {
         taken.push({ key, forUpdateTs, existed: exists, isKnown: how.withValues, value: exists && how.withValues ? value : undefined })
       })
     }
-    const request = (part: readonly LockWish[]): Omit<Requests['KvPessimisticLock'], 'context'> => ({
+    const request = (part: readonly LockRequest[]): Omit<Requests['KvPessimisticLock'], 'context'> => ({
       keys: part, primary, startTs: this.#owner.startTs, forUpdateTs: how.forUpdateTs, waitMs: how.waitMs, minCommitTs: tsZero,
       lockTtl: ttlFrom(this.#owner.startedAtMs, this.#calls.nowMs, this.#owner.ttlMs), lockOnlyIfExists: false,
       returnValues: how.withValues, checkExistence: !how.withValues && how.unchangedSince === undefined,
       allowLockWithConflict: part.length === 1 && how.unchangedSince === undefined,
     })
-    const [only] = wishes
-    if (wishes.length === 1) {
-      take(wishes, await this.#calls.ask('KvPessimisticLock', only!.key, context => ({ context, ...request(wishes) }), how.deadline))
+    const [only] = keyLocks
+    if (keyLocks.length === 1) {
+      take(keyLocks, await this.#calls.ask('KvPessimisticLock', only!.key, context => ({ context, ...request(keyLocks) }), how.deadline))
     } else {
       await this.#calls.batch({
-        name: 'KvPessimisticLock', keys: wishes.map(wish => wish.key), valueBytes: () => 0,
-        request: (context, part) => ({ context, ...request(part.map(at => wishes[at]!)) }),
+        name: 'KvPessimisticLock', keys: keyLocks.map(lock => lock.key), valueBytes: () => 0,
+        request: (context, part) => ({ context, ...request(part.map(at => keyLocks[at]!)) }),
         take: (part, answer) => {
-          take(part.map(at => wishes[at]!), answer)
+          take(part.map(at => keyLocks[at]!), answer)
           return part.length
         },
       }, how.deadline)

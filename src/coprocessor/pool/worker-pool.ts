@@ -103,14 +103,14 @@ export class WorkerPool {
   }
 
   metrics(): Readonly<Record<string, number>> {
-    const figures: Record<string, number> = {
+    const metrics: Record<string, number> = {
       coprocessor_long_tasks_total: this.#longTasks, coprocessor_worker_crashes_total: this.#crashes,
     }
     for (const { name, workers, queue } of [this.#short, this.#long]) {
-      figures[`coprocessor_workers{lane="${name}"}`] = workers.size
-      figures[`coprocessor_tasks{lane="${name}"}`] = [...workers].reduce((tasks, { load }) => tasks + load, queue.size)
+      metrics[`coprocessor_workers{lane="${name}"}`] = workers.size
+      metrics[`coprocessor_tasks{lane="${name}"}`] = [...workers].reduce((tasks, { load }) => tasks + load, queue.size)
     }
-    return figures
+    return metrics
   }
 
   #enqueue(job: Job, lane: Lane): void {

@@ -16,9 +16,9 @@ export class ColumnCache {
   }
 
   metrics(): Record<string, number> {
-    const figures = new DataView(addon.columnCacheFigures(this.#id).slice().buffer)
+    const counters = new DataView(addon.columnCacheFigures(this.#id).slice().buffer)
     return Object.fromEntries(['bytes', 'hits_total', 'misses_total', 'evictions_total'].map((name, at) =>
-      [`coprocessor_column_cache_${name}`, Number(figures.getBigUint64(8 * at, true))]))
+      [`coprocessor_column_cache_${name}`, Number(counters.getBigUint64(8 * at, true))]))
   }
 
   close(): void { addon.columnCacheClose(this.#id) }

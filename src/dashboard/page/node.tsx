@@ -1,5 +1,5 @@
 /** The page of one store or PD member. */
-import type { NodeFigures, NodeView } from '../api.js'
+import type { NodeStats, NodeView } from '../api.js'
 import { bytesText, countText, durationText, isSilent, plural, printable, uptimeText } from '../format.js'
 import { useAnswer } from './data.js'
 import { Badge, Figure, Link, Panel, Table, usePage } from './parts.js'
@@ -34,7 +34,7 @@ export function NodePage({ role, name }: Pick<NodeView, 'role' | 'name'>) {
   </>
 }
 
-function Resources({ figures: { process, disk, uptimeMs, coprocessor }, version }: { figures: NodeFigures; version: string }) {
+function Resources({ figures: { process, disk, uptimeMs, coprocessor }, version }: { figures: NodeStats; version: string }) {
   return (
     <dl class="figures">
       <Figure name="CPU" value={process ? percentText(process.coresBusy) : '–'}
@@ -56,7 +56,7 @@ function Resources({ figures: { process, disk, uptimeMs, coprocessor }, version 
   )
 }
 
-const Requests = ({ figures }: { readonly figures: NodeFigures }) => (
+const Requests = ({ figures }: { readonly figures: NodeStats }) => (
   <Panel id="requests" title="Requests and latency" isLinked={false}
     help="Rates and latencies over the last second, measured in this node. Latencies are those of successful requests.">
     <Table label="Requests" empty="No requests since the node started."

@@ -154,14 +154,14 @@ export class StoreCalls {
   }
 }
 
-const crowdedMs = 1_000
+const overloadBackoffMs = 1_000
 
 /** Reserves memory for a response that has grown to `bytes` in `pairs`. @throws Refused */
 export function checkAnswerBytes(bytes: number, { claim }: Caller, pairs = 0): void {
   const actual = bytes + pairs * pairOverheadBytes
   if (actual > answerBytesMax) throw new Refused({ kind: 'LimitExceeded', limit: 'answerBytesMax', actual, max: answerBytesMax })
   if (claim?.reach(bytes) === false) {
-    throw new Refused({ kind: 'ServerIsBusy', reason: 'responses are not being read', backoffMs: crowdedMs })
+    throw new Refused({ kind: 'ServerIsBusy', reason: 'responses are not being read', backoffMs: overloadBackoffMs })
   }
 }
 

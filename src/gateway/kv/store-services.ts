@@ -80,9 +80,9 @@ function withDetails(commands: UnaryCalls<TikvService>, calls: StoreCalls): Unar
 /** Beyond the limit, clients get ServerIsBusy and retry. */
 export function bounded<Commands extends object>(commands: Commands, limit: RunningRequests | number): Commands {
   const running = typeof limit === 'number' ? new RunningRequests(limit) : limit
-  const crowded = { regionError: regionErrorOut({ kind: 'ServerIsBusy', reason: 'too many requests under way', backoffMs: 1_000 }) }
+  const overloaded = { regionError: regionErrorOut({ kind: 'ServerIsBusy', reason: 'too many requests under way', backoffMs: 1_000 }) }
   const within = (run: Command): Command => async (request, caller) => {
-    if (!running.enter(caller)) return crowded
+    if (!running.enter(caller)) return overloaded
     try {
       return await run(request, caller)
     } finally {

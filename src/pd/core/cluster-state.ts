@@ -24,11 +24,11 @@ import { StoreLabels } from './store-labels.js'
 export type CommandResult = Result<number, RequestError>
 
 /**
- * The format versions of the encoded state, named after what each added. `bearers` added replaced members and store
+ * The format versions of the encoded state, named after what each added. `incarnations` added replaced members and store
  * incarnations. A state is written in the lowest version that can hold it.
  */
 const stateVersions = {
-  first: 1, bearers: 2, features: 3, rebuilt: 4, gc: 5, placement: 6, scheduling: 7, tuning: 8, epochs: 9, etcd: 10, priorities: 11,
+  first: 1, incarnations: 2, features: 3, rebuilt: 4, gc: 5, placement: 6, scheduling: 7, tuning: 8, epochs: 9, etcd: 10, priorities: 11,
 } as const
 /** One command takes at most this many ids. */
 export const idsPerCommandMax = 1 << 20
@@ -344,7 +344,7 @@ export class ClusterState {
       : hasPlacement ? stateVersions.placement : !this.gc.isEmpty ? stateVersions.gc
       : this.#generation > 0 ? stateVersions.rebuilt
       : this.#features !== 0n ? stateVersions.features
-      : this.#retired.size + this.#awaited.size + this.#incarnations.size === 0 ? stateVersions.first : stateVersions.bearers
+      : this.#retired.size + this.#awaited.size + this.#incarnations.size === 0 ? stateVersions.first : stateVersions.incarnations
     const writer = new ByteWriter('varint').u8(version).u64(this.#clusterId).uint(this.#idBound).uint(this.#tsoBoundMs)
     writer.u8(this.#bootstrap === undefined ? 0 : 1)
     if (this.#bootstrap !== undefined) {
@@ -357,16 +357,16 @@ export class ClusterState {
     const members = [...this.#members.values()].sort((left, right) => left.memberId - right.memberId)
     writer.uint(members.length)
     for (const member of members) writeMember(writer, member)
-    if (version >= stateVersions.bearers) {
+    if (version >= stateVersions.incarnations) {
       const awaited = [...this.#awaited].sort(([left], [right]) => left - right)
       writer.uint(awaited.length)
       for (const [id, token] of awaited) writer.uint(id).uint(token)
       const retired = [...this.#retired].sort((left, right) => left - right)
       writer.uint(retired.length)
       for (const id of retired) writer.uint(id)
-      const lives = [...this.#incarnations].sort(([left], [right]) => left - right)
-      writer.uint(lives.length)
-      for (const [id, incarnation] of lives) writer.uint(id).uint(incarnation)
+      const incarnations = [...this.#incarnations].sort(([left], [right]) => left - right)
+      writer.uint(incarnations.length)
+      for (const [id, incarnation] of incarnations) writer.uint(id).uint(incarnation)
     }
     if (version >= stateVersions.features) writer.u64(this.#features)
     if (version >= stateVersions.rebuilt) writer.uint(this.#generation).uint(this.#rebuiltIdBound)
@@ -404,7 +404,7 @@ export class ClusterState {
       const member = readMember(reader)
       state.#members.set(member.memberId, member)
     }
-    if (version >= stateVersions.bearers) {
+    if (version >= stateVersions.incarnations) {
       for (let left = reader.uint(); left > 0; left--) {
         const id = reader.uint()
         state.#awaited.set(id, reader.uint())

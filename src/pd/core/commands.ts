@@ -8,7 +8,7 @@ import type { Region } from '../../common/region.js'
 import type { StoreMeta } from '../../wire/messages.js'
 import { readEtcdCommand, writeEtcdCommand } from './etcd/command-codec.js'
 import type { EtcdCommand } from './etcd/types.js'
-import type { BarrierWish } from './gc-state.js'
+import type { BarrierUpdate } from './gc-state.js'
 import {
   priorityMin, readLabels, readMember, readStore, readStoreState, storeStateCode, writeLabels, writeMember, writeStore,
 } from './records.js'
@@ -47,7 +47,7 @@ export type PdCommand =
   /** Enables features (bits) that every node supports. Requires the feature `clusterFeatures`. */
   | { readonly kind: 'enableFeatures'; readonly features: bigint }
   /** Sets or drops a GC barrier (core/gc-state.ts). `nowMs` is PD's clock at proposal. Requires the feature `gc`. */
-  | { readonly kind: 'gcBarrier'; readonly nowMs: number; readonly barrier: BarrierWish }
+  | { readonly kind: 'gcBarrier'; readonly nowMs: number; readonly barrier: BarrierUpdate }
   /** Raises the GC safe point, as far as barriers allow. Requires the feature `gc`. */
   | { readonly kind: 'gcSafePoint'; readonly nowMs: number; readonly safePoint: Ts; readonly foreignMs: number }
   /** Applies all of the changes or none (core/rules/placement-state.ts). Requires the feature `placement`. */

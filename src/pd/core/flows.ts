@@ -33,7 +33,7 @@ export class Flows {
   }
 
   /** After a leader change, the old leader's current report and its next one include what it served as the leader. */
-  onRegionBeat(before: RegionRecord | undefined, { regionId, leaderStore }: RegionRecord): void {
+  onRegionHeartbeat(before: RegionRecord | undefined, { regionId, leaderStore }: RegionRecord): void {
     const store = before?.leaderStore
     if (store === undefined || store === leaderStore || !this.busiestOn(store).has(regionId)) return
     this.#formerlyLed.set(store, (this.#formerlyLed.get(store) ?? new Map<RegionId, number>()).set(regionId, 2))

@@ -16,12 +16,12 @@ export interface GcConfig {
   readonly gcLifeTimeMs: number
 }
 
-export interface BarrierWish extends Omit<GcBarrier, 'leftMs'> {
+export interface BarrierUpdate extends Omit<GcBarrier, 'leftMs'> {
   /** The expiry time on PD's clock. A value at or below `nowMs` drops the barrier. */
   readonly untilMs: number
 }
 
-type Held = Omit<BarrierWish, 'owner'>
+type Held = Omit<BarrierUpdate, 'owner'>
 
 const invalid = (reason: string): Result<never, RequestError> => err({ kind: 'InvalidArgument', reason })
 
@@ -52,7 +52,7 @@ export class GcState {
   isForeign(nowMs: number): boolean { return (this.#barriers.get(foreignCollector)?.untilMs ?? 0) > nowMs }
 
   /** Sets, renews, moves or drops the barrier of its owner. */
-  setBarrier({ owner, ts, untilMs, reason }: BarrierWish, nowMs: number): Result<number, RequestError> {
+  setBarrier({ owner, ts, untilMs, reason }: BarrierUpdate, nowMs: number): Result<number, RequestError> {
     this.#clockMs = Math.max(this.#clockMs, nowMs)
     for (const [name, held] of this.#barriers) if (held.untilMs <= nowMs) this.#barriers.delete(name)
     if (untilMs <= nowMs) {

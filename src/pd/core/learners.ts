@@ -40,7 +40,7 @@ export class Learners {
     return joining?.isNew === true ? joining.storeId : undefined
   }
 
-  wished(region: RegionId, peer: PeerRef, nowMs: number): void { this.#begin(region, peer, false, nowMs) }
+  requested(region: RegionId, peer: PeerRef, nowMs: number): void { this.#begin(region, peer, false, nowMs) }
 
   /** Frees the slot of an operator that was not executed. `observe` frees that of an executed one. */
   givenUp(region: RegionId): void { if (this.#joining.get(region)?.isSeen === false) this.#end(region) }

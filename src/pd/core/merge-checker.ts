@@ -36,7 +36,7 @@ export interface MergeBounds {
 /** A region counts as small below 1/n of the split size. */
 const smallShare = 4
 
-export type MergeWish = Extract<Operator, { kind: 'mergeRegion' }>
+export type MergeOperator = Extract<Operator, { kind: 'mergeRegion' }>
 
 const touches = (left: RegionRecord, right: RegionRecord): boolean => left.end !== '' && left.end === right.start
 
@@ -84,7 +84,7 @@ export function missingStores(source: RegionRecord, target: RegionRecord): reado
  */
 export function mergePlan(source: RegionRecord, target: RegionRecord, ids: readonly number[]): OperatorPlan {
   const place = { regionId: source.regionId, epoch: { confVer: source.confVer, version: source.version } }
-  const merge: MergeWish = { kind: 'mergeRegion', ...place, target: target.regionId }
+  const merge: MergeOperator = { kind: 'mergeRegion', ...place, target: target.regionId }
   const roles = new Map(target.peers().map(({ storeId, role }) => [storeId, role]))
   const added = missingStores(source, target).map(({ storeId }, at): PeerRef => ({ peerId: peerId(ids[at]!), storeId, role: 'learner' }))
   // A replica that must be removed is demoted to a learner first.

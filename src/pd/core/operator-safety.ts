@@ -147,15 +147,15 @@ function removalRefusal(
 }
 
 /** The effect of tombstoning a store on the regions that have a replica there. */
-export interface BurialCost {
+export interface TombstoneImpact {
   readonly regions: number
   readonly withoutQuorum: readonly number[]
   readonly lastCopies: readonly number[]
 }
 
-export function burialCost(
+export function tombstoneImpact(
   storeId: StoreId, regions: Iterable<RegionRecord>, stores: Stores, config: ReplicaConfig,
-): BurialCost {
+): TombstoneImpact {
   let count = 0
   const withoutQuorum: number[] = []
   const lastCopies: number[] = []
@@ -176,7 +176,7 @@ const someOf = (ids: readonly number[]): string =>
   `${ids.slice(0, idsShownMax).join(', ')}${ids.length > idsShownMax ? `, … ${ids.length} in all` : ''}`
 
 /** @returns a warning about what tombstoning the store would lose, or undefined if it has no replica */
-export function burialText(storeId: StoreId, { regions, withoutQuorum, lastCopies }: BurialCost): string | undefined {
+export function tombstoneWarning(storeId: StoreId, { regions, withoutQuorum, lastCopies }: TombstoneImpact): string | undefined {
   if (regions === 0) return undefined
   const losses = [
     ...withoutQuorum.length === 0 ? [] : [`regions ${someOf(withoutQuorum)} would lose their quorum`],

@@ -42,7 +42,7 @@ export function newPeersOf(asked: Operator): number {
 }
 
 /** Builds the plan of a manual operator. @param firstId  the first of the `newPeersOf` ids allocated for it */
-export function wishPlan(asked: Operator, epoch: Epoch, firstId: number): OperatorPlan {
+export function manualPlan(asked: Operator, epoch: Epoch, firstId: number): OperatorPlan {
   let next = firstId
   const named = (peer: PeerRef): PeerRef => isNew(peer) ? { ...peer, peerId: peerId(next++) } : peer
   if (asked.kind === 'addLearner') return planOf({ ...asked, epoch, peer: { ...named(asked.peer), role: 'learner' } })

@@ -68,7 +68,7 @@ export class RegionCensus {
 
   /** @param isStarted  the cluster is bootstrapped, so that keys without a region are a hole */
   step(
-    tree: RegionTree, regionsMax: number, isStarted: boolean, judge: (region: RegionRecord) => RegionVerdict,
+    tree: RegionTree, regionsMax: number, isStarted: boolean, classify: (region: RegionRecord) => RegionVerdict,
     nowMs: number,
   ): void {
     let left = regionsMax
@@ -81,7 +81,7 @@ export class RegionCensus {
       this.#after = region.start
       if (region.start !== this.#expected) this.#hole()
       this.#expected = region.end === '' ? noMore : region.end
-      this.#add(region, judge(region))
+      this.#add(region, classify(region))
       return true
     })
     if (isCut) return

@@ -55,7 +55,7 @@ export class RegionFeed {
       while (at < rest.length && hasRoom()) add(rest[at++])
       copyFrom = at < rest.length ? keyBytes(rest[at]!.start) : undefined
     }
-    return { term: this.#term, sequence, behind: this.#sequence - sequence, copyFrom, beats: page.flatMap(beatOf) }
+    return { term: this.#term, sequence, behind: this.#sequence - sequence, copyFrom, beats: page.flatMap(heartbeatOf) }
   }
 }
 
@@ -65,7 +65,7 @@ const sizeStep = ({ approximateBytes }: RegionRecord): number => Math.floor(4 * 
 const isNews = (now: RegionRecord, before: RegionRecord): boolean => !now.standsAs(before) || sizeStep(now) !== sizeStep(before)
 
 /** Skips a region whose leader was never known. Load is omitted, because it would be stale by the time it was used. */
-function beatOf(record: RegionRecord): readonly RegionBeat[] {
+function heartbeatOf(record: RegionRecord): readonly RegionBeat[] {
   const { leader, term, approximateBytes, approximateKeys, pendingProgress, down, pending } = record
   if (leader === undefined) return []
   const region = record.region()

@@ -36,7 +36,7 @@ export class RegionRecord {
     readonly heardAtMs: number,
   ) {}
 
-  static fromBeat(beat: RegionBeat, nowMs = 0): RegionRecord {
+  static fromHeartbeat(beat: RegionBeat, nowMs = 0): RegionRecord {
     const { region } = beat
     const down = beat.downPeers.length === 0 ? nothingDown
       : beat.downPeers.map(entry => ({ peerId: entry.peer.peerId, downSeconds: entry.downSeconds }))

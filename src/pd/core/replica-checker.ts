@@ -63,8 +63,8 @@ export type ReplicaStep =
   | { readonly kind: 'replacePeer'; readonly peer: PeerRef; readonly by: PeerRef; readonly reason: string; readonly stays?: true }
   /** Different placement rules begin at each of these keys. */
   | { readonly kind: 'splitRegion'; readonly keys: readonly Uint8Array[]; readonly reason: string }
-  /** isCrowded: the region needs a replica, but the chosen store is already receiving too many. */
-  | { readonly kind: 'none'; readonly reason: string; readonly isCrowded?: true }
+  /** isSaturated: the region needs a replica, but the chosen store is already receiving too many. */
+  | { readonly kind: 'none'; readonly reason: string; readonly isSaturated?: true }
 
 const none = (reason: string): ReplicaStep => ({ kind: 'none', reason })
 /** A learner that makes no progress for this long is mentioned in the reason. */
@@ -264,8 +264,8 @@ function addMissing(site: Site): ReplicaStep | undefined {
   }
   if (obstacle === undefined) return undefined
   const roomy: Site = { ...site, around: { ...site.around, joiningOn: () => 0 } }
-  const isCrowded = missing.some(({ rule, at }) => isVoting(rule) && typeof storeFor(at, roomy, new Set([at])) !== 'string')
-  return { kind: 'none', reason: obstacle, ...(isCrowded && { isCrowded }) }
+  const isSaturated = missing.some(({ rule, at }) => isVoting(rule) && typeof storeFor(at, roomy, new Set([at])) !== 'string')
+  return { kind: 'none', reason: obstacle, ...(isSaturated && { isSaturated }) }
 }
 
 /**
@@ -320,17 +320,17 @@ function bestStore(rule: PlacementRule, site: Site, kept: readonly PeerView[], o
     const why = storeRefusal(store, region, config, around)
     refusal ??= why
     if (why !== undefined) continue
-    const isCrowded = around.joiningOn(storeId) >= config.maxPendingPeers
-    const score = [sharedLabels(store, near, stores, rules), isCrowded ? 1 : 0, store.regions, storeId]
+    const isSaturated = around.joiningOn(storeId) >= config.maxPendingPeers
+    const score = [sharedLabels(store, near, stores, rules), isSaturated ? 1 : 0, store.regions, storeId]
     if (best === undefined || compareScores(score, bestScore) < 0) {
       best = store
       bestScore = score
     }
   }
   if (best === undefined) return refusal ?? noStoreText(rule)
-  const crowd = around.joiningOn(best.meta.storeId)
+  const joining = around.joiningOn(best.meta.storeId)
   // Wait for the best store, because a replica on a worse one would only be moved again.
-  return crowd >= config.maxPendingPeers ? `store ${best.meta.storeId} is already receiving ${crowd} other replicas` : best
+  return joining >= config.maxPendingPeers ? `store ${best.meta.storeId} is already receiving ${joining} other replicas` : best
 }
 
 function noStoreText(rule: PlacementRule): string {

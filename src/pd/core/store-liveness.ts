@@ -16,7 +16,7 @@ export interface LivenessConfig {
 const nearReserves = 8
 
 /** A delayed heartbeat makes a clock look behind, never ahead, so this many heartbeats must agree that it is behind. */
-const clockBeats = 3
+const clockSamples = 3
 
 /**
  * A heartbeat is overdue after this multiple of the store's last interval. The minimum matches the default interval, because
@@ -45,7 +45,7 @@ export class StoreLiveness {
     const aheadMs = stats.wallMs === 0 || wallMs === 0 ? 0 : stats.wallMs - wallMs
     const before = this.#heard.get(stats.storeId)?.aheadMs ?? []
     const intervalMs = this.silentMs(stats.storeId, nowMs)
-    this.#heard.set(stats.storeId, { atMs: nowMs, intervalMs, stats, aheadMs: [...before, aheadMs].slice(-clockBeats) })
+    this.#heard.set(stats.storeId, { atMs: nowMs, intervalMs, stats, aheadMs: [...before, aheadMs].slice(-clockSamples) })
   }
 
   forget(storeId: StoreId): void { this.#heard.delete(storeId) }
@@ -72,10 +72,10 @@ export class StoreLiveness {
     return false
   }
 
-  /** Negative if the store's clock is behind, which is reported only after `clockBeats` heartbeats. */
+  /** Negative if the store's clock is behind, which is reported only after `clockSamples` heartbeats. */
   clockAheadMs(storeId: StoreId): number {
     const aheadMs = this.#heard.get(storeId)?.aheadMs ?? []
-    return aheadMs.length < clockBeats ? Math.max(0, ...aheadMs) : Math.max(...aheadMs)
+    return aheadMs.length < clockSamples ? Math.max(0, ...aheadMs) : Math.max(...aheadMs)
   }
 
   /** The smallest split sizes among the stores; Infinity if no store has reported one. */

@@ -46,7 +46,7 @@ export class Greetings {
     const members = this.#node.members()
     const isRetired = state.retiredMembers.has(nodeId)
     const isOut = isRetired && !members.some(member => member.memberId === nodeId)
-    if (!isOut && nodeId !== memberId) directory.told(nodeId, peerUrls)
+    if (!isOut && nodeId !== memberId) directory.setPeerUrls(nodeId, peerUrls)
     respond(ok({ memberId, members, isRemoved: isOut && isLeader && group.areMembersSettled, ...preference.report() }))
     if (!isRetired) this.#onSearches(nodeId, searchingStoreIds)
   }

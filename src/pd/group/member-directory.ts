@@ -8,7 +8,7 @@ export class MemberDirectory {
   readonly #configured: readonly PdMember[]
   readonly #recorded: () => ReadonlyMap<number, PdMember>
   /** Addresses reported by the member itself. */
-  readonly #told = new Map<number, readonly string[]>()
+  readonly #peerUrls = new Map<number, readonly string[]>()
   /** The member list of another member. A member that was down does not know those that joined meanwhile. */
   #listed: readonly PdMember[] = []
   /** From a member that knows no leader. The list may be outdated, so it only adds members to contact. */
@@ -25,7 +25,7 @@ export class MemberDirectory {
     return [...this.#listed.length > 0 ? this.#listed : this.#configured, ...this.#mentioned].map(member => member.memberId)
   }
 
-  told(memberId: number, peerUrls: readonly string[]): void { this.#told.set(memberId, peerUrls) }
+  setPeerUrls(memberId: number, peerUrls: readonly string[]): void { this.#peerUrls.set(memberId, peerUrls) }
   mentioned(members: readonly PdMember[]): void { this.#mentioned = members }
 
   listed(members: readonly PdMember[]): void {
@@ -49,13 +49,13 @@ export class MemberDirectory {
     return {
       name: configured?.name ?? recorded?.name ?? `${memberId}`, memberId,
       clientUrls: configured !== undefined && configured.clientUrls.length > 0 ? configured.clientUrls : recorded?.clientUrls ?? [],
-      peerUrls: this.#told.get(memberId) ?? recorded?.peerUrls ?? configured?.peerUrls ?? [],
+      peerUrls: this.#peerUrls.get(memberId) ?? recorded?.peerUrls ?? configured?.peerUrls ?? [],
     }
   }
 
   #candidates(id: number): readonly string[] {
     const sources = [
-      find(this.#configured, id)?.peerUrls, this.#told.get(id), this.#recorded().get(id)?.peerUrls, find(this.#listed, id)?.peerUrls,
+      find(this.#configured, id)?.peerUrls, this.#peerUrls.get(id), this.#recorded().get(id)?.peerUrls, find(this.#listed, id)?.peerUrls,
       find(this.#mentioned, id)?.peerUrls,
     ]
     return [...new Set(sources.flatMap(urls => urls?.[0] ?? []))]

@@ -53,7 +53,7 @@ export class SilentRegions {
       if (operators.length === operatorsMax) break
       const region = this.#tree.byId(regionId)
       if (region?.leaderStore !== store || answered.has(regionId)) continue
-      const operator = this.#scheduler.wishFor(region, views)
+      const operator = this.#scheduler.operatorFor(region, views)
       if (operator !== undefined) operators.push(operator)
     }
     return operators

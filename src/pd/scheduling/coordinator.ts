@@ -57,7 +57,7 @@ export interface Running {
 /** The interval between rounds while no operator is running. */
 const idleMs = 1_000
 /** A store is assumed to have reported all its regions this long after its first digest. */
-const tellAllMs = 5_000
+const fullReportMs = 5_000
 
 export const schedulingOff: ServerError = { kind: 'Unimplemented', what: 'scheduling, until every node is upgraded' }
 const tuningOff: ServerError = { kind: 'Unimplemented', what: 'this change, until every node is upgraded' }
@@ -76,7 +76,7 @@ export class Coordinator {
   #running = new Map<string, Running>()
   readonly #firstDigestAtMs = new Map<StoreId, number>()
   /** Stores that have reported all the regions they lead. */
-  readonly #toldAll = new Set<StoreId>()
+  readonly #fullyReported = new Set<StoreId>()
   readonly #reportedWeights = new Map<StoreId, number>()
   #knowsAll = false
   #roundAtMs = -Infinity
@@ -124,11 +124,11 @@ export class Coordinator {
     const { state, liveness, config, tree } = this.#port
     if (this.#knowsAll) return undefined
     // A digest may have matched the regions that this leader inherited.
-    for (const store of this.#firstDigestAtMs.keys()) if (tree.isConfirmed(store)) this.#toldAll.add(store)
+    for (const store of this.#firstDigestAtMs.keys()) if (tree.isConfirmed(store)) this.#fullyReported.add(store)
     const awaited = [...state().stores.values()].find(({ storeId, state: life }) =>
-      life !== 'tombstone' && !this.#toldAll.has(storeId) && liveness.silentMs(storeId, this.nowMs) < config.storeDisconnectMs)
+      life !== 'tombstone' && !this.#fullyReported.has(storeId) && liveness.silentMs(storeId, this.nowMs) < config.storeDisconnectMs)
     if (awaited !== undefined) return `store ${awaited.storeId} has not confirmed its regions to this PD leader yet`
-    this.#knowsAll = this.#toldAll.size > 0
+    this.#knowsAll = this.#fullyReported.size > 0
     return this.#knowsAll ? undefined : 'no store has confirmed its regions to this PD leader yet'
   }
 
@@ -147,7 +147,7 @@ export class Coordinator {
     if (sinceMs < (this.#isBusy || this.scatterer.size > 0 ? busyMs : Math.max(idleMs, busyMs))) return
     this.#roundAtMs = nowMs
     cooldowns.expire(nowMs)
-    this.#judgeSlowStores()
+    this.#evaluateSlowStores()
     this.#endPauses()
     const first = this.round()
     const round = this.#withdraw(first) ? this.round() : first
@@ -179,7 +179,7 @@ export class Coordinator {
     if (settings().tuning.pausesOver(nowMs).length > 0) this.change({ kind: 'endPauses', nowMs }, () => {})
   }
 
-  #judgeSlowStores(): void {
+  #evaluateSlowStores(): void {
     const { env, liveness, config } = this.#port
     const { conditions: { slow }, settings } = this.cluster
     if (this.#isJudging || !this.isPossible || !settings().isOn('evict-slow-store')) return
@@ -206,18 +206,18 @@ export class Coordinator {
 
   #mergePlan(source: RegionRecord, target: RegionRecord): OperatorPlan | string {
     const { merger, takeId, labels } = this.#port
-    const wish = { kind: 'mergeRegion', ...placeOf(source), target: target.regionId } as const
+    const merge = { kind: 'mergeRegion', ...placeOf(source), target: target.regionId } as const
     const denial = labels.mergeRefusal(source) ?? labels.mergeRefusal(target)
     if (denial !== undefined) return denial
-    const refusal = merger.refusal(source, wish)
+    const refusal = merger.refusal(source, merge)
     if (refusal !== undefined) return 'reason' in refusal ? refusal.reason : refusal.kind
-    const ids = Array.from({ length: merger.newPeersOf(source, wish) }, takeId).filter(id => id !== undefined)
-    return merger.planFor(wish, ids) ?? 'PD is waiting to allocate more ids'
+    const ids = Array.from({ length: merger.newPeersOf(source, merge) }, takeId).filter(id => id !== undefined)
+    return merger.planFor(merge, ids) ?? 'PD is waiting to allocate more ids'
   }
 
   // --- heartbeats --------------------------------------------------------------------------------------------------
 
-  onStoreBeat(store: StoreId, load: StoreLoad | undefined): void {
+  onStoreHeartbeat(store: StoreId, load: StoreLoad | undefined): void {
     if (this.#knowsAll) this.#reportedWeights.set(store, this.#port.tree.byStore.weightOn(store))
     this.cluster.conditions.heard(store, load, this.nowMs)
     if (load !== undefined) this.cluster.heat.heard(store, load, this.nowMs)
@@ -227,7 +227,7 @@ export class Coordinator {
   onDigest(store: StoreId, isSame: boolean): void {
     const firstAtMs = this.#firstDigestAtMs.get(store) ?? this.nowMs
     this.#firstDigestAtMs.set(store, firstAtMs)
-    if (isSame || this.nowMs - firstAtMs >= tellAllMs) this.#toldAll.add(store)
+    if (isSame || this.nowMs - firstAtMs >= fullReportMs) this.#fullyReported.add(store)
   }
 
   onSplit(regions: readonly Region[], isAutomatic: boolean): void {
@@ -235,7 +235,7 @@ export class Coordinator {
     for (const { regionId } of regions) this.cluster.cooldowns.changed(regionId, 'split', this.nowMs)
   }
 
-  onBeat(before: RegionRecord | undefined, after: RegionRecord): void {
+  onHeartbeat(before: RegionRecord | undefined, after: RegionRecord): void {
     if (before === undefined || (before.leaderId === after.leaderId && before.confVer === after.confVer)) return
     const { nowMs, cluster: { cooldowns, conditions, heat, operators } } = this
     const [regionId, from, to] = [after.regionId, before.leaderStore, after.leaderStore]

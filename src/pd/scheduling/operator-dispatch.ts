@@ -70,7 +70,7 @@ export class OperatorDispatch {
     for (const regionId of this.#due.get(store) ?? []) {
       const [region, step] = [tree.byId(regionId), scheduler.operators.of(regionId)]
       if (region?.leaderStore !== store || step === undefined || !this.#isDue(step) || isBegun(step, region)) continue
-      if (scheduler.wishFor(region, views) !== undefined && operators.push(step) === operatorsMax) break
+      if (scheduler.operatorFor(region, views) !== undefined && operators.push(step) === operatorsMax) break
     }
     this.sent(operators)
     return { operators, pollMs: this.pollMs }

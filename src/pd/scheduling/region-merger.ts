@@ -4,7 +4,7 @@ import type { ServerError } from '../../common/errors.js'
 import type { RegionId, StoreId } from '../../common/ids.js'
 import type { Region } from '../../common/region.js'
 import { isSmall, mergeMistake, mergePlan, missingStores, targetFor } from '../core/merge-checker.js'
-import type { MergeBounds, MergeConfig, MergeWish } from '../core/merge-checker.js'
+import type { MergeBounds, MergeConfig, MergeOperator } from '../core/merge-checker.js'
 import { isBegun } from '../core/operator-steps.js'
 import type { OperatorPlan } from '../core/operator-steps.js'
 import type { Operators } from '../core/operators.js'
@@ -65,7 +65,7 @@ export class RegionMerger {
   }
 
   /** Why a manual merge is refused. */
-  refusal(source: RegionRecord, { target }: MergeWish): ServerError | undefined {
+  refusal(source: RegionRecord, { target }: MergeOperator): ServerError | undefined {
     if (!this.#port.config.enableRegionMerge) return invalid(offText)
     if (!this.#port.isPossible()) return { kind: 'Unimplemented', what: 'merging regions, until every node is upgraded' }
     const mistake = this.#mistake(source, this.#port.tree.byId(target))
@@ -85,10 +85,10 @@ export class RegionMerger {
   }
 
   /** The number of peer ids needed to colocate the source with the target. Call it only after `refusal` has passed. */
-  newPeersOf(source: RegionRecord, { target }: MergeWish): number { return missingStores(source, this.#port.tree.byId(target)!).length }
+  newPeersOf(source: RegionRecord, { target }: MergeOperator): number { return missingStores(source, this.#port.tree.byId(target)!).length }
 
   /** @returns undefined if either region has changed since the request was checked */
-  planFor({ regionId, target: id }: MergeWish, ids: readonly number[]): OperatorPlan | undefined {
+  planFor({ regionId, target: id }: MergeOperator, ids: readonly number[]): OperatorPlan | undefined {
     const [source, target] = [this.#port.tree.byId(regionId), this.#port.tree.byId(id)]
     if (source === undefined || target === undefined || this.#mistake(source, target) !== undefined) return undefined
     return missingStores(source, target).length === ids.length ? mergePlan(source, target, ids) : undefined
@@ -149,16 +149,16 @@ export class RegionMerger {
     const { operators, tree, env } = this.#port
     const merging = new Set<RegionId>()
     for (const { steps, operator } of operators.all()) {
-      const wish = steps.at(-1)!
-      const source = wish.kind === 'mergeRegion' ? tree.byId(wish.regionId) : undefined
-      if (wish.kind !== 'mergeRegion' || source === undefined) continue
+      const merge = steps.at(-1)!
+      const source = merge.kind === 'mergeRegion' ? tree.byId(merge.regionId) : undefined
+      if (merge.kind !== 'mergeRegion' || source === undefined) continue
       const reason = isBegun(operator, source) && operator.kind === 'mergeRegion' ? undefined
-        : operators.of(wish.target) !== undefined ? `region ${wish.target} has another operator`
-          : this.#mistake(source, tree.byId(wish.target), operator.kind !== 'mergeRegion')
-      if (reason === undefined) merging.add(wish.regionId).add(wish.target)
+        : operators.of(merge.target) !== undefined ? `region ${merge.target} has another operator`
+          : this.#mistake(source, tree.byId(merge.target), operator.kind !== 'mergeRegion')
+      if (reason === undefined) merging.add(merge.regionId).add(merge.target)
       else {
-        operators.cancel(wish.regionId, reason)
-        env.log('info', 'pd.merge-given-up', { region: wish.regionId, target: wish.target, reason })
+        operators.cancel(merge.regionId, reason)
+        env.log('info', 'pd.merge-given-up', { region: merge.regionId, target: merge.target, reason })
       }
     }
     return merging

@@ -6,7 +6,7 @@ import type { Operator, RegionBeat, StoreMeta } from '../../wire/messages.js'
 import type { PdConfig } from '../config.js'
 import { Backoffs } from '../../common/backoffs.js'
 import { Learners } from '../core/learners.js'
-import { burialCost, burialText, operatorRefusal } from '../core/operator-safety.js'
+import { tombstoneImpact, tombstoneWarning, operatorRefusal } from '../core/operator-safety.js'
 import { isBegun, isSamePlan, planOf, replacePlan, votersOf } from '../core/operator-steps.js'
 import type { OperatorPlan } from '../core/operator-steps.js'
 import { Operators } from '../core/operators.js'
@@ -40,7 +40,7 @@ export interface SchedulerPort {
   /** Why a store should not receive leaders now. */
   readonly leadsNot: (store: StoreId) => string | undefined
   /** Called after a heartbeat has updated the tree, and before the region's operator is advanced. */
-  readonly onBeat: (before: RegionRecord | undefined, after: RegionRecord) => void
+  readonly onHeartbeat: (before: RegionRecord | undefined, after: RegionRecord) => void
 }
 
 /** The most operators for waiting regions that are added to one response, and the most regions examined for them. */
@@ -111,7 +111,7 @@ export class ReplicaScheduler {
     }
   }
 
-  onBeats(beats: readonly RegionBeat[]): readonly Operator[] {
+  onHeartbeats(beats: readonly RegionBeat[]): readonly Operator[] {
     const { tree } = this.#port
     const operators: Operator[] = []
     const views = new Lazy(() => this.storeViews())
@@ -119,11 +119,11 @@ export class ReplicaScheduler {
     let from: StoreId | undefined
     for (const beat of beats) {
       const before = tree.byId(beat.region.regionId)
-      if (tree.putBeat(beat, nowMs) === 'stale') continue
+      if (tree.putHeartbeat(beat, nowMs) === 'stale') continue
       from ??= beat.leader.storeId
       const record = tree.byId(beat.region.regionId)
       if (record === undefined) continue
-      this.#port.onBeat(before, record)
+      this.#port.onHeartbeat(before, record)
       this.#observe(record, nowMs)
       if (beat.unknownOperator) this.#isUnknown(record.regionId)
       this.#reconsider(record, views)
@@ -140,7 +140,7 @@ export class ReplicaScheduler {
   }
 
   /** Revalidates the region's operator before it is sent without a heartbeat. @returns the operator, unless it was cancelled */
-  wishFor(record: RegionRecord, views: Lazy<ReadonlyMap<StoreId, StoreView>>): Operator | undefined {
+  operatorFor(record: RegionRecord, views: Lazy<ReadonlyMap<StoreId, StoreView>>): Operator | undefined {
     this.#reconsider(record, views)
     return this.operators.of(record.regionId)
   }
@@ -238,9 +238,9 @@ export class ReplicaScheduler {
     if (isLate) this.#needsSeen++
     if (this.#port.settings().isPaused || isLate) return undefined
     const step = checkReplicas(record, views.value, this.#port.config, this.#around(record, nowMs))
-    const isCrowded = step.kind === 'none' ? step.isCrowded === true : step.kind === 'addLearner' && !this.#mayAdd
-    if (isCrowded) this.priority.waits(missingVoters(record, views.value, this.#port.config), nowMs)
-    if (isCrowded || step.kind !== 'none') this.#needsSeen++
+    const isSaturated = step.kind === 'none' ? step.isSaturated === true : step.kind === 'addLearner' && !this.#mayAdd
+    if (isSaturated) this.priority.waits(missingVoters(record, views.value, this.#port.config), nowMs)
+    if (isSaturated || step.kind !== 'none') this.#needsSeen++
     if (step.kind === 'none') return undefined
     if (step.kind === 'addLearner' && this.#delay(record, step.storeId, views.value) !== undefined) return undefined
     // Promoting or removing a learner needs no slot, because it frees one.
@@ -253,7 +253,7 @@ export class ReplicaScheduler {
     if (plan === undefined) return undefined
     const [operator] = plan.steps
     if (step.kind === 'addLearner') {
-      this.learners.wished(regionId, { peerId: peerId(0), storeId: step.storeId, role: 'learner' }, nowMs)
+      this.learners.requested(regionId, { peerId: peerId(0), storeId: step.storeId, role: 'learner' }, nowMs)
       this.limits.take(step.storeId, 'add', record.approximateBytes, nowMs)
       const from = leavingStoreOf(record, views.value)
       if (from !== undefined) this.limits.take(from.storeId, 'remove', record.approximateBytes, nowMs)
@@ -355,7 +355,7 @@ export class ReplicaScheduler {
       return { kind: 'InvalidArgument', reason: `region ${first.regionId} has another operator under way` }
     }
     this.#lateRegions.succeeded(first.regionId)
-    if (first.kind === 'addLearner') this.learners.wished(first.regionId, first.peer, nowMs)
+    if (first.kind === 'addLearner') this.learners.requested(first.regionId, first.peer, nowMs)
     this.#log(plan, 'manual', 'by hand')
     return undefined
   }
@@ -367,7 +367,7 @@ export class ReplicaScheduler {
   }
 
   /** Why the store cannot be made a tombstone without force. */
-  burialRefusal(storeId: StoreId): string | undefined {
+  tombstoneRefusal(storeId: StoreId): string | undefined {
     const { tree, config } = this.#port
     const there: RegionRecord[] = []
     if (tree.countsOf(storeId).regions > 0) {
@@ -376,7 +376,7 @@ export class ReplicaScheduler {
         return true
       })
     }
-    const text = burialText(storeId, burialCost(storeId, there, this.storeViews(), config))
+    const text = tombstoneWarning(storeId, tombstoneImpact(storeId, there, this.storeViews(), config))
     if (text !== undefined || tree.coversAllKeys()) return text
     return `not all regions have reported yet, so PD does not know what store ${storeId} holds; wait, or use --force`
   }

@@ -31,8 +31,8 @@ export const scheduleHandlers = (asLeader: AsLeader): RpcHandlers => ({
     const refusal = beyond('regionIdsMax', regionIds.length, scatterQueueMax)
     respond(refusal === undefined ? ok({ operators: operatorRecords(leadership, regionIds) }) : err(refusal))
   }),
-  ChangeScheduling: asLeader<'ChangeScheduling'>(({ coordinator }, wish, respond) => {
-    const change = changeOf(wish, coordinator.cluster.settings())
+  ChangeScheduling: asLeader<'ChangeScheduling'>(({ coordinator }, request, respond) => {
+    const change = changeOf(request, coordinator.cluster.settings())
     if (change.ok) coordinator.change(change.value, error => { respond(error === undefined ? ok({}) : err(error)) })
     else respond(err({ kind: 'InvalidArgument', reason: change.error }))
   }),

@@ -137,15 +137,15 @@ function explainStore({ coordinator, tree, scheduler: checker }: Leadership, id:
 }
 
 /** For /metrics. Unknown values and removed stores have no series. */
-export function scheduleFigures(leadership: Leadership): Record<string, number> {
+export function scheduleMetrics(leadership: Leadership): Record<string, number> {
   const { isPaused, unknown, schedulers, stores } = schedulingStatus(leadership)
-  const figures: Record<string, number> = {
+  const metrics: Record<string, number> = {
     pd_scheduling_paused: Number(isPaused), pd_scheduling_knows_regions: Number(unknown === ''),
     pd_regions_to_scatter: leadership.coordinator.scatterer.size,
   }
   for (const one of schedulers) {
-    figures[`pd_scheduler_paused{name="${one.name}"}`] = Number(one.isPaused)
-    figures[`pd_scheduler_operators{name="${one.name}"}`] = one.operators
+    metrics[`pd_scheduler_paused{name="${one.name}"}`] = Number(one.isPaused)
+    metrics[`pd_scheduler_operators{name="${one.name}"}`] = one.operators
   }
   for (const { storeId: id, state, leaders, regions, regionBytes, requests, slowScore, leaderBar, progress } of stores) {
     if (state === 'removed') continue
@@ -156,7 +156,7 @@ export function scheduleFigures(leadership: Leadership): Record<string, number> 
       ...(progress && { pd_store_progress_ratio: progress.percent / 100 }),
       ...(progress && progress.secondsLeft >= 0 && { pd_store_progress_seconds_left: progress.secondsLeft }),
     }
-    for (const [name, value] of Object.entries(ofStore)) figures[`${name}{store="${id}"}`] = value
+    for (const [name, value] of Object.entries(ofStore)) metrics[`${name}{store="${id}"}`] = value
   }
-  return figures
+  return metrics
 }

@@ -268,7 +268,7 @@ const splitFields: readonly Field[] = [
   },
 ]
 
-const beatFields: readonly Field[] = [
+const heartbeatFields: readonly Field[] = [
   {
     key: 'raftstore.pd-heartbeat-tick-interval', kind: 'duration', default: initial.regionHeartbeatMs, min: 100, max: 10 * minute,
     doc: 'How often a leader reports an unchanged region to PD.',
@@ -339,7 +339,7 @@ const liveKeys = new Set([
 
 export const storeSchema: Schema = {
   program: 'karst store', fields: [
-    ...serverFields, ...connectionFields('server.'), ...storageFields, ...txnFields, ...raftFields, ...splitFields, ...beatFields,
+    ...serverFields, ...connectionFields('server.'), ...storageFields, ...txnFields, ...raftFields, ...splitFields, ...heartbeatFields,
     ...coprocessorFields, ...timingFields, ...securityFields,
     ...logFields,
   ].map(field => liveKeys.has(field.key) ? { ...field, isLive: true } : field),

@@ -1,7 +1,7 @@
-import { lagFigures } from '../../pd/lag-figures.js'
+import { lagMetrics } from '../../pd/lag-metrics.js'
 import type { Leadership } from '../../pd/leadership.js'
 import type { PdNode } from '../../pd/pd-node.js'
-import { scheduleFigures } from '../../pd/scheduling/schedule-views.js'
+import { scheduleMetrics } from '../../pd/scheduling/schedule-views.js'
 import { viewCluster, viewStatus } from '../../pd/status-views.js'
 import type { SocketLibraryStatus } from '../../transport/sockets/server-library.js'
 import type { NodeMetrics } from '../metrics/metrics.js'
@@ -24,7 +24,7 @@ export interface PdFace extends ApiHost {
 }
 
 export function pdPages(face: PdFace, metrics: NodeMetrics): StatusPages {
-  metrics.add(() => pdFigures(face.node))
+  metrics.add(() => pdMetrics(face.node))
   let api: Promise<PdApi> | undefined
   const loadApi = (): Promise<PdApi> => api ??= import('./pd-api/api.js').then(({ PdApi }) => new PdApi(face))
   return {
@@ -60,7 +60,7 @@ function pdReady({ node, state }: PdFace): readonly ReadyCheck[] {
   return checks
 }
 
-export function pdFigures(node: PdNode): Record<string, number> {
+export function pdMetrics(node: PdNode): Record<string, number> {
   const raft = node.describe()
   const { leadership } = node
   return {
@@ -72,16 +72,16 @@ export function pdFigures(node: PdNode): Record<string, number> {
     pd_region_sync_regions: node.regions.size, pd_region_sync_lag_seconds: node.regions.lagMs / 1_000,
     // Only the leader reports cluster-wide metrics, so that sums over all members are correct.
     ...(leadership && {
-      pd_stores: node.state.stores.size, pd_ids_given: node.state.idBound, ...memberFigures(node, leadership),
+      pd_stores: node.state.stores.size, pd_ids_given: node.state.idBound, ...memberMetrics(node, leadership),
       pd_regions_unconfirmed: leadership.routes.unconfirmed,
       pd_tso_clock_ahead_ms: leadership.tso.forwardJumpMs,
-      pd_tso_clock_ahead_seconds: leadership.tso.forwardJumpMs / 1_000, ...regionFigures(leadership), ...storeFigures(node, leadership),
-      ...scheduleFigures(leadership), ...lagFigures(leadership),
+      pd_tso_clock_ahead_seconds: leadership.tso.forwardJumpMs / 1_000, ...regionMetrics(leadership), ...storeMetrics(node, leadership),
+      ...scheduleMetrics(leadership), ...lagMetrics(leadership),
     }),
   }
 }
 
-function memberFigures(node: PdNode, { lockout }: Leadership): Record<string, number> {
+function memberMetrics(node: PdNode, { lockout }: Leadership): Record<string, number> {
   const members = node.members()
   return {
     ...Object.fromEntries(['voter', 'learner', 'awaited', 'leaving']
@@ -91,9 +91,9 @@ function memberFigures(node: PdNode, { lockout }: Leadership): Record<string, nu
   }
 }
 
-function regionFigures({ health, tree, operators, scheduler }: Leadership): Record<string, number> {
+function regionMetrics({ health, tree, operators, scheduler }: Leadership): Record<string, number> {
   const { counts } = health
-  const figures: Record<string, number> = {
+  const metrics: Record<string, number> = {
     pd_regions: tree.size, pd_regions_without_leader: counts.withoutLeader,
     pd_regions_with_missing_replicas: counts.withMissingReplicas, pd_regions_with_pending_replicas: counts.withPendingReplicas,
     pd_regions_with_down_replicas: counts.withDownReplicas, pd_regions_with_extra_replicas: counts.withExtraReplicas,
@@ -103,14 +103,14 @@ function regionFigures({ health, tree, operators, scheduler }: Leadership): Reco
   }
   for (const [name, count] of operators.outcomes) {
     const [kind = '', outcome = ''] = name.split('/')
-    figures[`pd_operator_events_total{kind="${kind}",outcome="${outcome}"}`] = count
+    metrics[`pd_operator_events_total{kind="${kind}",outcome="${outcome}"}`] = count
   }
-  return figures
+  return metrics
 }
 
 const storeStates = ['up', 'unheard', 'disconnected', 'down', 'offline', 'tombstone'] as const
 
-function storeFigures(node: PdNode, { health }: Leadership): Record<string, number> {
+function storeMetrics(node: PdNode, { health }: Leadership): Record<string, number> {
   const counts = new Map<string, number>(storeStates.map(state => [state, 0]))
   const add = (state: string): void => { counts.set(state, (counts.get(state) ?? 0) + 1) }
   const stores = health.stores()

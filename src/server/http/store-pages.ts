@@ -38,7 +38,7 @@ export interface StoreFace {
 }
 
 /** PD counts as unreachable after this many heartbeat intervals without a response. */
-const beatsMissedMax = 4
+const heartbeatsMissedMax = 4
 const cacheKey = 'storage.block-cache.capacity'
 const regionsShownMax = 1_000
 
@@ -96,7 +96,7 @@ function storeStatus(face: StoreFace): Record<string, unknown> {
 function storeReady(face: StoreFace): readonly ReadyCheck[] {
   const { env, settings, store } = face
   const silentMs = env.clock.monotonicMs() - face.pdHeardAtMs
-  const isHeard = silentMs < settings.raft.storeHeartbeatMs * beatsMissedMax
+  const isHeard = silentMs < settings.raft.storeHeartbeatMs * heartbeatsMissedMax
   const heardText = Number.isFinite(silentMs) ? `responded ${Math.round(silentMs / 100) / 10} s ago` : 'no response yet'
   const pdDetail = isHeard ? heardText : `${heardText}; the store still serves the regions that it leads`
   const checks: ReadyCheck[] = [

@@ -5,7 +5,7 @@ import { metricHelp } from './metric-help.js'
  * Metric values by series name, without `karst_`. A name may have labels: `x_total{kind="a"}`. The name determines the type: `_total` is a
  * counter; `_seconds_bucket`, `_seconds_sum` and `_seconds_count` are a histogram; a `quantile` label makes a summary.
  */
-export type Figures = Readonly<Record<string, number>>
+export type MetricValues = Readonly<Record<string, number>>
 export type SeriesLabels = Readonly<Record<string, string>>
 
 interface Family {
@@ -17,9 +17,9 @@ interface Family {
 
 const seriesPattern = /^([a-zA-Z_:][a-zA-Z0-9_:]*)(?:\{(.*)\})?$/
 
-function familiesOf(figures: Figures): Iterable<Family> {
+function familiesOf(metrics: MetricValues): Iterable<Family> {
   const families = new Map<string, Family>()
-  for (const [key, value] of Object.entries(figures)) {
+  for (const [key, value] of Object.entries(metrics)) {
     const [, series, labelText = ''] = seriesPattern.exec(key) ?? []
     if (series === undefined || !Number.isFinite(value)) continue
     const labels = Object.fromEntries([...labelText.matchAll(/(\w+)="([^"]*)"/g)].map(([, label = '', text = '']) => [label, text]))
@@ -37,10 +37,10 @@ function familiesOf(figures: Figures): Iterable<Family> {
  * disappears. prom-client is loaded on the first scrape, to keep startup short.
  * @param labels  added to every series
  */
-export async function exposition(figures: Figures, labels: SeriesLabels): Promise<string> {
+export async function exposition(metrics: MetricValues, labels: SeriesLabels): Promise<string> {
   const registry = new (await import('prom-client')).default.Registry()
   registry.setDefaultLabels(labels)
   // prom-client's histograms accept only single observations, so families are registered directly, as its cluster aggregator does.
-  for (const family of familiesOf(figures)) registry.registerMetric({ ...family, get: () => family } as unknown as Metric)
+  for (const family of familiesOf(metrics)) registry.registerMetric({ ...family, get: () => family } as unknown as Metric)
   return await registry.metrics()
 }

@@ -1,12 +1,12 @@
-import { mergeFigures } from '../../common/figures.js'
+import { mergeMetrics } from '../../common/merge-metrics.js'
 import { turnCpu } from '../process/boot-clock.js'
 import { usableCores } from '../process/cpu-limit.js'
 import { exposition } from './exposition.js'
-import type { Figures, SeriesLabels } from './exposition.js'
+import type { MetricValues, SeriesLabels } from './exposition.js'
 import { logLinesDropped } from '../process/log-output.js'
 import { timerDelays } from '../process/real-env.js'
 
-export type MetricsSource = () => Figures
+export type MetricsSource = () => MetricValues
 
 /** Delay metrics cover the last complete window and the current one. */
 const windowMs = 10_000
@@ -25,10 +25,10 @@ export class NodeMetrics {
   constructor(labels: SeriesLabels, lateLabels?: () => SeriesLabels) {
     this.#labels = labels
     this.#lateLabels = lateLabels
-    this.add(processFigures)
-    this.add(() => loopDelay.figures())
+    this.add(processMetrics)
+    this.add(() => loopDelay.metrics())
     turnCpu()
-    this.add(turnFigures)
+    this.add(turnMetrics)
   }
 
   add(source: MetricsSource): void { this.#sources.push(source) }
@@ -40,8 +40,8 @@ export class NodeMetrics {
   }
 
   async text(): Promise<string> {
-    const figures = mergeFigures(this.#sources.map(source => source()))
-    return await exposition(figures, { ...this.#labels, ...this.#lateLabels?.() }) + this.#unlabelled
+    const metrics = mergeMetrics(this.#sources.map(source => source()))
+    return await exposition(metrics, { ...this.#labels, ...this.#lateLabels?.() }) + this.#unlabelled
   }
 }
 
@@ -54,7 +54,7 @@ class LoopDelay {
   #last: { readonly p50: number; readonly p99: number; readonly max: number } | undefined
   #maxMs = 0
 
-  figures(): Record<string, number> {
+  metrics(): Record<string, number> {
     const read = (quantile: number): number => timerDelays.percentile(quantile) / 1e9
     const hasAny = timerDelays.count > 0
     const now = hasAny ? { p50: read(50), p99: read(99), max: read(100) } : { p50: 0, p99: 0, max: 0 }
@@ -76,7 +76,7 @@ class LoopDelay {
 const loopDelay = new LoopDelay()
 
 /** CPU time per event-loop turn. In contrast, LoopDelay mostly measures the wait for a core. */
-function turnFigures(): Record<string, number> {
+function turnMetrics(): Record<string, number> {
   const { turns, over5Ms, over50Ms, maxMs } = turnCpu()
   return {
     event_loop_turns_total: turns, 'event_loop_turns_over_total{ms="5"}': over5Ms, 'event_loop_turns_over_total{ms="50"}': over50Ms,
@@ -84,7 +84,7 @@ function turnFigures(): Record<string, number> {
   }
 }
 
-function processFigures(): Record<string, number> {
+function processMetrics(): Record<string, number> {
   const memory = process.memoryUsage()
   const cpu = process.cpuUsage()
   return {

@@ -1,11 +1,11 @@
 import type { Clock } from '../../common/env.js'
-import { mergeFigures } from '../../common/figures.js'
+import { mergeMetrics } from '../../common/merge-metrics.js'
 import type { KeyError } from '../../common/key-error.js'
 import { Histogram } from '../../common/histogram.js'
 import type { RpcHandler } from '../../transport/api.js'
 import { Counters } from '../../transport/counters.js'
 import type { RpcName, RpcResult } from '../../wire/messages.js'
-import type { RequestLatencies } from '../../wire/vitals-messages.js'
+import type { RequestLatencies } from '../../wire/latency-messages.js'
 
 /** The first transactional error in a response. */
 export const keyErrorOf = (answer: object): KeyError | undefined => (answer as { readonly errors?: readonly KeyError[] }).errors?.[0]
@@ -55,7 +55,7 @@ export class RequestTimings {
   }
 
   metrics(): Record<string, number> {
-    const ofKinds = Array.from(this.#kinds, ([kind, { histogram }]) => histogram.figures('request_seconds', `kind="${kind}"`))
-    return mergeFigures([this.#errors.read(), ...ofKinds])
+    const ofKinds = Array.from(this.#kinds, ([kind, { histogram }]) => histogram.metrics('request_seconds', `kind="${kind}"`))
+    return mergeMetrics([this.#errors.read(), ...ofKinds])
   }
 }

@@ -1,7 +1,7 @@
 import { copyBytes, emptyBytes, toHex } from '../../common/bytes.js'
 import type { Env } from '../../common/env.js'
-import { slowKeptMs, slowRequestsMax } from '../../wire/vitals-messages.js'
-import type { SlowRequest } from '../../wire/vitals-messages.js'
+import { slowKeptMs, slowRequestsMax } from '../../wire/latency-messages.js'
+import type { SlowRequest } from '../../wire/latency-messages.js'
 
 export interface SlowLogSettings {
   readonly thresholdMs: number

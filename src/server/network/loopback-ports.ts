@@ -21,7 +21,7 @@ const unused: number[] = []
  * Returns distinct loopback ports: the requested ones if they are free, and otherwise (or for 0) others that were just free. On
  * Linux, this function gives those to no other process while this one lives, for up to a few hundred ports.
  */
-export async function loopbackPorts(wishes: readonly number[]): Promise<number[]> {
+export async function loopbackPorts(preferred: readonly number[]): Promise<number[]> {
   const servers = new Map<number, Server>()
   const take = async (port: number | undefined): Promise<boolean> => {
     if (port === undefined || port === 0) return false
@@ -30,8 +30,8 @@ export async function loopbackPorts(wishes: readonly number[]): Promise<number[]
     return server !== undefined
   }
   try {
-    for (const wish of wishes) {
-      for (let tries = 0; !await take(tries === 0 ? wish : unused.pop()); tries++) {
+    for (const wanted of preferred) {
+      for (let tries = 0; !await take(tries === 0 ? wanted : unused.pop()); tries++) {
         if (tries === triesMax) throw new Error(`no free port on loopback between ${portMin} and ${portEnd}`)
         if (unused.length === 0) await claimBlock()
       }

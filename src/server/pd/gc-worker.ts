@@ -14,12 +14,12 @@ export interface GcWorkerPorts {
 }
 
 /** Rounds per GC life time, and the bounds on the interval between them. */
-const roundsPerLife = 10
+const roundsPerLifeTime = 10
 const roundMsMin = 100
 const roundMsMax = 60_000
 const clearMsMax = 120_000
 
-export const gcRoundMs = (lifeTimeMs: number): number => Math.min(roundMsMax, Math.max(roundMsMin, lifeTimeMs / roundsPerLife))
+export const gcRoundMs = (lifeTimeMs: number): number => Math.min(roundMsMax, Math.max(roundMsMin, lifeTimeMs / roundsPerLifeTime))
 
 /**
  * Runs GC on the PD leader: resolves the locks below the next safe point, and then moves the safe point there. A live

@@ -2,7 +2,7 @@ import { createPdClient } from '../../client/pd-client.js'
 import { addressOf } from '../../client/pd-leader.js'
 import { LockCleaner } from '../../client/txn/lock-cleaner.js'
 import type { Env, Network } from '../../common/env.js'
-import { mergeFigures } from '../../common/figures.js'
+import { mergeMetrics } from '../../common/merge-metrics.js'
 import { createPdNode } from '../../pd/pd-node.js'
 import type { PdNode } from '../../pd/pd-node.js'
 import type { RaftLinks, RpcChannel, RpcHandlers } from '../../transport/api.js'
@@ -44,7 +44,7 @@ export class PdAssembly {
   readonly #place: PdPlace
   readonly #clients: RpcEndpoint
   readonly #members: RpcEndpoint
-  readonly #bearers = new Incarnations()
+  readonly #incarnations = new Incarnations()
   readonly #closers = new Closers()
   #links: ReturnType<typeof createRaftLinks> | undefined
   readonly timings: RequestTimings
@@ -89,7 +89,7 @@ export class PdAssembly {
   async #listen(what: Pick<Parameters<typeof listenRpc>[0], 'address' | 'network' | 'handlers' | 'onRaft'>): Promise<RpcServer> {
     const { env, secret, budgets } = this.#place
     const server = await listenRpc({
-      env, secret, hello: this.hello, bearers: this.#bearers, ...what, ...(budgets !== undefined && { budgets }),
+      env, secret, hello: this.hello, incarnations: this.#incarnations, ...what, ...(budgets !== undefined && { budgets }),
       forwardsTo: to => (this.node?.members() ?? [])
         .some(({ memberId, clientUrls }) => memberId !== this.memberId && clientUrls.some(url => addressOf(url) === to)),
     })
@@ -100,7 +100,7 @@ export class PdAssembly {
   create(options: NodeOptions): PdNode {
     const { env, secret, worsen, onSuperseded } = this.#place
     const links = this.#links = createRaftLinks({
-      env, secret, hello: this.hello, bearers: this.#bearers,
+      env, secret, hello: this.hello, incarnations: this.#incarnations,
       addressOf: to => {
         const url = this.node?.directory.urlOf(to)
         return url === undefined ? undefined : withoutScheme(url)
@@ -140,6 +140,6 @@ export class PdAssembly {
     return new LockCleaner({ env, openChannel: open, pd: createPdClient({ env, addresses, channelFor: open }) })
   }
 
-  metrics(): Record<string, number> { return mergeFigures([this.#links?.metrics(), this.timings.metrics()]) }
+  metrics(): Record<string, number> { return mergeMetrics([this.#links?.metrics(), this.timings.metrics()]) }
   close(): Promise<void> { return this.#closers.run() }
 }

@@ -72,7 +72,7 @@ export class PdProcess implements PdFace {
   readonly #options: PdMemberOptions
   readonly #closers = new Closers()
   readonly #closeEnv: () => void
-  readonly #socketFigures: () => Record<string, number>
+  readonly #socketMetrics: () => Record<string, number>
   readonly #tls: NodeTls | undefined
   readonly env: Env
   readonly #assembly: PdAssembly
@@ -95,7 +95,7 @@ export class PdProcess implements PdFace {
     const { env, tls, metrics, close } = openNodeEnv({ ...options, log, name: options.settings.name, connections })
     this.#ports = new PdPorts(env, options.log, connections, tls)
     this.#tls = tls
-    this.#socketFigures = () => this.#ports.metrics(metrics())
+    this.#socketMetrics = () => this.#ports.metrics(metrics())
     this.env = env
     this.#closeEnv = close
     this.#closers.add(close)
@@ -218,7 +218,7 @@ export class PdProcess implements PdFace {
     const identity = known === undefined || known.memberId === 0 ? await birth.run(known) : known
     this.#assembly.memberId = identity.memberId
     this.#goOn()
-    await this.#beginLife(identity, keeper)
+    await this.#beginIncarnation(identity, keeper)
     this.#goOn()
     const members = this.#membersFor(identity, configured)
     const node = this.#assembly.create({
@@ -251,7 +251,7 @@ export class PdProcess implements PdFace {
    * Starts a new incarnation, so that only one process runs as this member. A copied folder has the original's addresses, and the copy
    * exits if the original responds there. If it is alive but unreachable, the other members accept the newer one and notify the older.
    */
-  async #beginLife(identity: PdIdentity, keeper: PdIdentityKeeper): Promise<void> {
+  async #beginIncarnation(identity: PdIdentity, keeper: PdIdentityKeeper): Promise<void> {
     const { env } = this
     const addresses = [...this.clientAddresses, ...this.#options.settings.advertisePeerUrls.map(withoutScheme)]
     const hello = (): Hello => ({ ...this.#assembly.hello(), nodeId: 0 })
@@ -297,7 +297,7 @@ export class PdProcess implements PdFace {
     const metrics = new NodeMetrics({ node: this.name })
     for (const server of this.#servers) metrics.add(() => server.metrics())
     metrics.add(() => this.#assembly.metrics())
-    metrics.add(this.#socketFigures)
+    metrics.add(this.#socketMetrics)
     const dashboard = openDashboard(this.node, this.timings, { folder, channelTo: id => this.node.channelTo(id) })
     this.#closers.add(() => { dashboard.close() })
     const pages = withDashboard(pdPages(this, metrics), dashboard, this.#options.playground)

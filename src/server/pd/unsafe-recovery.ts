@@ -5,8 +5,8 @@ import type { RegionId, StoreId } from '../../common/ids.js'
 import type { Region } from '../../common/region.js'
 import { PdUnavailableError } from '../../pd/api.js'
 import type { PdClient } from '../../pd/api.js'
-import { planSalvage } from '../../pd/core/salvage-plan.js'
-import type { Loss, SalvagePlan, SalvageStep, Survivor } from '../../pd/core/salvage-plan.js'
+import { planRecovery } from '../../pd/core/recovery-plan.js'
+import type { Loss, RecoveryPlan, RecoveryStep, Survivor } from '../../pd/core/recovery-plan.js'
 import { attemptOf } from '../../transport/api.js'
 import type { RpcChannel } from '../../transport/api.js'
 import type { RegionRoute, Requests, Responses, StoreMeta } from '../../wire/messages.js'
@@ -44,7 +44,7 @@ const stepsAtOnce = 128
 /** The run is stuck after this long without completing a step. */
 const stuckMs = 90_000
 
-const nameOf = ({ action, replica, losses }: SalvageStep): string =>
+const nameOf = ({ action, replica, losses }: RecoveryStep): string =>
   [action, replica?.storeId, replica?.peerId, replica?.lastIndex, ...losses.flatMap(one => [one.startKey, one.endKey].map(toHex))].join()
 
 /**
@@ -116,14 +116,14 @@ export class UnsafeRecovery {
     }))
   }
 
-  async #look(): Promise<SalvagePlan> {
+  async #look(): Promise<RecoveryPlan> {
     const stores = await this.#options.pd.getStores()
     const failed = new Set([...this.#options.failed, ...stores.filter(store => store.state === 'tombstone').map(store => store.storeId)])
     this.#living = stores.filter(store => !failed.has(store.storeId))
     if (this.#living.length === 0) throw new RecoveryRefusedError('no store would be left: start an empty one first')
     const survivors = (await Promise.all(this.#living.map(store => this.#survey(store)))).flat()
     for (const { region } of survivors) this.#onSeen(region)
-    return planSalvage({ failed, survivors, routes: await this.#routes() })
+    return planRecovery({ failed, survivors, routes: await this.#routes() })
   }
 
   async #survey(store: StoreMeta): Promise<readonly Survivor[]> {
@@ -145,7 +145,7 @@ export class UnsafeRecovery {
     }
   }
 
-  async #carryOut(steps: readonly SalvageStep[], version: number): Promise<void> {
+  async #carryOut(steps: readonly RecoveryStep[], version: number): Promise<void> {
     // Always the same store, because it refuses to fill a hole twice.
     const filler = this.#living.find(store => store.state === 'up') ?? this.#living[0]!
     for (let at = 0; at < steps.length && this.#options.isAborted?.() !== true; at += stepsAtOnce) {
@@ -182,7 +182,7 @@ export class UnsafeRecovery {
     this.#obstacles.push(error.message)
   }
 
-  #report(outcome: RecoveryReport['outcome'], { losses, waiting }: SalvagePlan): RecoveryReport {
+  #report(outcome: RecoveryReport['outcome'], { losses, waiting }: RecoveryPlan): RecoveryReport {
     const done = new Set(this.#recovered.map(loss => toHex(loss.startKey)))
     const open = losses.filter(loss => !done.has(toHex(loss.startKey)))
     return {

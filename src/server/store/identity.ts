@@ -7,7 +7,7 @@ import { Cf, LogStateKind } from '../../engine/api.js'
 import type { Engine, RaftLog } from '../../engine/api.js'
 import { BatchWriter } from '../../engine/batch-writer.js'
 import type { KeyView } from '../../gateway/keys/key-view.js'
-import type { StoreBearer } from '../../pd/api.js'
+import type { StoreIncarnation } from '../../pd/api.js'
 import { refuseNewerIdentity } from '../data/data-version.js'
 import { readFileIfThere, writeFileDurably } from '../data/files.js'
 import { StartupError } from '../process/startup-error.js'
@@ -44,7 +44,7 @@ interface IdentityFile {
 
 const storeRecord = regionId(0)
 /** The most incarnations kept. Each start that PD did not confirm adds one. */
-const livesMax = 32
+const incarnationsMax = 32
 /** A new incarnation exceeds the previous ones by a random step up to this, so that copies of a folder get different ones. */
 const incarnationStepMax = 2 ** 26
 
@@ -121,19 +121,19 @@ export class IdentityKeeper {
    * folder get different incarnations. PD accepts one, and then refuses the other copy, which does not know that one. So each
    * incarnation that PD accepts is higher than the last, and other nodes can tell which of two is newer without PD.
    */
-  async beginLife(random: Random): Promise<StoreBearer> {
+  async beginIncarnation(random: Random): Promise<StoreIncarnation> {
     const previous = this.#readRecord()?.lives ?? []
     const incarnation = nextIncarnation(previous, random)
     const [known, ...tried] = previous
-    await this.#writeLives(known === undefined ? [incarnation] : [known, ...tried.slice(1 - livesMax), incarnation])
+    await this.#writeIncarnations(known === undefined ? [incarnation] : [known, ...tried.slice(1 - incarnationsMax), incarnation])
     return { incarnation, previous }
   }
 
   /** Records that PD has accepted this incarnation. */
-  async lifeIsKnown(incarnation: number): Promise<void> { await this.#writeLives([incarnation]) }
+  async confirmIncarnation(incarnation: number): Promise<void> { await this.#writeIncarnations([incarnation]) }
 
   /** The last incarnation that PD certainly accepted. */
-  get knownLife(): number | undefined { return this.#readRecord()?.lives?.[0] }
+  get confirmedIncarnation(): number | undefined { return this.#readRecord()?.lives?.[0] }
   /** 0 if PD has never been rebuilt, as far as this store knows. */
   get pdGeneration(): number { return this.#readRecord()?.pdGeneration ?? 0 }
 
@@ -157,7 +157,7 @@ export class IdentityKeeper {
     if (record !== undefined && standardView !== record.standardView) await this.#writeRecord({ ...record, standardView })
   }
 
-  async #writeLives(lives: readonly number[]): Promise<void> { await this.#writeRecord({ ...this.#readRecord()!, lives }) }
+  async #writeIncarnations(lives: readonly number[]): Promise<void> { await this.#writeRecord({ ...this.#readRecord()!, lives }) }
 
   async #writeRecord(record: IdentityFile): Promise<void> {
     const batch = this.#log.batch()

@@ -6,7 +6,7 @@ import { err, ok } from '../../common/result.js'
 import type { CheckPoint, Pin, StoreChecks } from '../../store/api.js'
 import type { RpcChannel, RpcHandlers } from '../../transport/api.js'
 import type { Requests, Responses } from '../../wire/messages.js'
-import type { ReplicaVerdict } from '../../wire/upkeep-messages.js'
+import type { ReplicaVerdict } from '../../wire/maintenance-messages.js'
 import { digestOf, digestParts } from './region-digest.js'
 
 export interface ChecksPlace {
@@ -91,7 +91,7 @@ export class RegionChecks {
 
   async #compare({ region, index }: Pick<CheckPoint, 'region' | 'index'>, deadlineMs: number): Promise<readonly ReplicaVerdict[]> {
     const { regionId, peers } = region
-    const replicas = judge(await Promise.all(peers.map(async ({ storeId }) =>
+    const replicas = compareDigests(await Promise.all(peers.map(async ({ storeId }) =>
       ({ storeId, ...await this.#await(storeId, { regionId, index }, deadlineMs) }))))
     for (const { storeId: store, verdict, detail } of replicas) {
       this.#verdicts.set(verdict, this.#verdicts.get(verdict)! + 1)
@@ -128,7 +128,7 @@ export class RegionChecks {
 }
 
 /** The majority's digest counts as correct, even against the leader's. Without a majority, all replicas are reported as different. */
-function judge(digests: readonly (Digest & { readonly storeId: StoreId })[]): readonly ReplicaVerdict[] {
+function compareDigests(digests: readonly (Digest & { readonly storeId: StoreId })[]): readonly ReplicaVerdict[] {
   const done = digests.filter(one => one.state === 'done')
   const most = done.find(one => 2 * done.filter(other => other.parts.join() === one.parts.join()).length > done.length)
   return digests.map(({ storeId, state, reason, parts }) => {

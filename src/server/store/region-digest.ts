@@ -15,7 +15,7 @@ export const digestParts = ['raw rows', 'locks', 'versions', 'long values'] as c
 
 /** A page is read on another thread, and hashed in one event-loop turn. */
 const page = { rowsMax: 512, bytesMax: 256 << 10 } as const
-const crowdedPauseMs = 20
+const overloadPauseMs = 20
 
 class Part {
   readonly #hash = createHash('sha256')
@@ -47,7 +47,7 @@ export async function digestOf(env: Env, pin: Pin, { horizon, wallMs }: CheckPoi
   }
   const rule = new GcRule(horizon)
   for await (const rows of reader.pages(Cf.Write)) {
-    const kept = rows.filter(row => rule.judge(row) === 'keep')
+    const kept = rows.filter(row => rule.classify(row) === 'keep')
     for (const row of kept) versions.add(row)
     await reader.addValues(kept.map(longValueKey), values)
   }
@@ -87,7 +87,7 @@ class PinReader {
     return new Promise((resolve, reject) => {
       const attempt = (): void => {
         const pending = start(result => { if (result.ok) resolve(result.value); else reject(result.error) })
-        if (pending === undefined) this.env.setTimer(crowdedPauseMs, attempt)
+        if (pending === undefined) this.env.setTimer(overloadPauseMs, attempt)
       }
       attempt()
     })

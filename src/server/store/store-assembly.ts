@@ -1,7 +1,7 @@
 import { boundaryMistake, boundaryOf, txnBoundaryMistake, txnBoundaryOf } from '../../common/boundary.js'
 import { logging } from '../../common/containment.js'
 import type { Env } from '../../common/env.js'
-import { mergeFigures } from '../../common/figures.js'
+import { mergeMetrics } from '../../common/merge-metrics.js'
 import type { RegionId, StoreId } from '../../common/ids.js'
 import { createPdClient } from '../../client/pd-client.js'
 import { LogStateKind } from '../../engine/api.js'
@@ -46,7 +46,7 @@ import { StorePdAdapter } from './store-pd.js'
 import { storeHandlers } from './store-services.js'
 import { StoreTopology } from './store-topology.js'
 import { V1Transactions } from './v1-transactions.js'
-import { VitalsRecorder } from '../metrics/store-vitals.js'
+import { LatencyRecorder } from '../metrics/latency-recorder.js'
 
 /** What a store needs from its host, which is a real process, a test or the simulator. */
 export interface StorePlace extends Pick<JoinOptions, 'metaOf' | 'prepare' | 'signal' | 'registerAfter' | 'serveAfter' | 'probeIdentity'> {
@@ -88,9 +88,9 @@ const pdReconnectMs = 500
 /** Assembles one store: its listener, its registration with PD, and its regions. Production and the simulator both use it. */
 export class StoreAssembly {
   readonly #place: StorePlace
-  readonly vitals: VitalsRecorder
-  readonly #door: RpcEndpoint
-  readonly #bearers = new Incarnations()
+  readonly latencies: LatencyRecorder
+  readonly #endpoint: RpcEndpoint
+  readonly #incarnations = new Incarnations()
   readonly #paths = new PeerPaths()
   readonly #closers = new Closers()
   readonly #v1: V1Transactions
@@ -115,8 +115,9 @@ export class StoreAssembly {
     this.#place = place
     this.identity = place.keeper.load()
     this.#v1 = new V1Transactions(place.engine, () => { this.adapter?.repeatHeartbeat() })
-    this.vitals = new VitalsRecorder(place.env, () => this.hello().nodeId as StoreId, place.slowLog ?? defaultSlowLogSettings)
-    this.#door = new RpcEndpoint(storeRequests, (name, handler) => this.vitals.timed(name, containedHandler(place.env, name, handler)))
+    this.latencies = new LatencyRecorder(place.env, () => this.hello().nodeId as StoreId, place.slowLog ?? defaultSlowLogSettings)
+    this.#endpoint = new RpcEndpoint(storeRequests,
+      (name, handler) => this.latencies.timed(name, containedHandler(place.env, name, handler)))
   }
 
   readonly hello = (): Hello => ({
@@ -128,14 +129,14 @@ export class StoreAssembly {
     const { env, secret, compression } = this.#place
     return listenRpc({
       compression, isReplicating: () => this.#links?.isReplicating() === true,
-      env, address, hello: this.hello, secret, bearers: this.#bearers, onRaft: envelope => { this.store?.onRaft(envelope) },
+      env, address, hello: this.hello, secret, incarnations: this.#incarnations, onRaft: envelope => { this.store?.onRaft(envelope) },
       forwardsTo: to => this.knownStores.some(one => one.address === to && one.storeId !== this.identity?.storeId),
-      ...more, handlers: { ...this.#door.handlers, ...more.handlers },
+      ...more, handlers: { ...this.#endpoint.handlers, ...more.handlers },
     })
   }
 
   /** The request handlers, for callers in this process. */
-  get handlers(): RpcHandlers { return this.#door.handlers }
+  get handlers(): RpcHandlers { return this.#endpoint.handlers }
 
   /** Joins the cluster and starts serving. @throws StartupError */
   async join(): Promise<void> {
@@ -180,9 +181,9 @@ export class StoreAssembly {
     this.#closers.add(() => { checks.close() })
     const badRecords = new BadRecords({ env, storeId: identity.storeId, store, channelTo: to => directory.requestChannel(to) })
     store.checks.onBadRecord(suspect => { badRecords.examine(suspect) })
-    this.#door.open({
+    this.#endpoint.open({
       ...storeHandlers(store, serviceEnv, this.txns, clock), ...this.#v1.watching(this.txns.handlers), ...checks.handlers,
-      StoreVitals: this.vitals.answer, CompactRange: compactRange(this.#place.engine),
+      StoreVitals: this.latencies.answer, CompactRange: compactRange(this.#place.engine),
     })
     onServing?.()
     // Clears the bootstrap intent. The log is durable in order, so this cannot become durable before the first region.
@@ -257,7 +258,7 @@ export class StoreAssembly {
       onRefused: error => { onRefused(storeId, error) },
     })
     const links = this.#links = createRaftLinks({
-      env, hello: this.hello, secret, bearers: this.#bearers, paths: this.#paths, addressOf: to => directory.addressOf(to),
+      env, hello: this.hello, secret, incarnations: this.#incarnations, paths: this.#paths, addressOf: to => directory.addressOf(to),
       compression: this.#place.compression, onSuperseded: () => { onSuperseded(storeId) },
       onUp: to => { this.store?.onLinkUp(to) },
       onDown: to => { this.store?.onLinkDown(to) },
@@ -278,13 +279,13 @@ export class StoreAssembly {
         const key = boundaryOf(row, allowsTidb())
         return key !== undefined && this.#v1.exist ? txnBoundaryOf(key) : key
       },
-      diskTimes: this.vitals,
+      diskTimes: this.latencies,
       ...(diskSpace !== undefined && { diskSpace }),
     })
   }
 
   metrics(): Readonly<Record<string, number>> {
-    return mergeFigures([this.store, this.txns, this.#links, this.#checks, this.vitals].map(part => part?.metrics()))
+    return mergeMetrics([this.store, this.txns, this.#links, this.#checks, this.latencies].map(part => part?.metrics()))
   }
 
   /** Aborts a wait for PD. */

@@ -73,7 +73,7 @@ class Join {
         + 'cluster as a new store. If PD was started on an empty directory because it lost its data, stop it and run '
         + '`karst ctl recover-pd` to rebuild it from the stores.')
     }
-    if (known !== undefined) await this.#lookForBearer(known)
+    if (known !== undefined) await this.#checkForDuplicate(known)
     await this.#options.prepare?.(await this.#ask(() => pd.getStores()))
     const identity = known ?? await this.#takeIdentity()
     const { intent } = keeper
@@ -89,7 +89,7 @@ class Join {
    * Refuses to start a copied folder while the original is running, because the copy lacks what the original has promised
    * since. It probes the store's last address in PD: a node there with this id and an incarnation is another process.
    */
-  async #lookForBearer({ clusterId, storeId: id }: StoreIdentity): Promise<void> {
+  async #checkForDuplicate({ clusterId, storeId: id }: StoreIdentity): Promise<void> {
     const { pd, metaOf, probeIdentity } = this.#options
     const address = (await this.#ask(() => pd.getStores())).find(store => store.storeId === id)?.address
     if (address === undefined || address === '' || address === metaOf(id).address) return
@@ -141,10 +141,10 @@ class Join {
     const stores = await this.#ask(() => pd.getStores())
     checkApi(metaOf(identity.storeId), stores)
     await this.#options.prepare?.(stores)
-    const bearer = { ...await keeper.beginLife(env.random), position: loadPdPosition(raftLog) }
-    await this.#registering(identity, () => pd.putStore(metaOf(identity.storeId), false, bearer))
-    await keeper.lifeIsKnown(bearer.incarnation)
-    return bearer.incarnation
+    const instance = { ...await keeper.beginIncarnation(env.random), position: loadPdPosition(raftLog) }
+    await this.#registering(identity, () => pd.putStore(metaOf(identity.storeId), false, instance))
+    await keeper.confirmIncarnation(instance.incarnation)
+    return instance.incarnation
   }
 
   async #registering<T>(identity: StoreIdentity, call: () => Promise<T>): Promise<T> {

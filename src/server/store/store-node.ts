@@ -72,7 +72,7 @@ export class StoreNode implements StoreFace {
   readonly #closers = new Closers()
   readonly #wait = new AbortController()
   readonly #closeEnv: () => void
-  readonly #socketFigures: () => Record<string, number>
+  readonly #socketMetrics: () => Record<string, number>
   readonly #tls: NodeTls | undefined
   readonly #recentLog: RecentLog
   readonly env: Env
@@ -101,7 +101,7 @@ export class StoreNode implements StoreFace {
     this.env = env
     this.#tls = tls
     this.#closeEnv = close
-    this.#socketFigures = metrics
+    this.#socketMetrics = metrics
     this.#closers.add(close)
     this.startedAtWallMs = env.clock.wallMs()
     this.startedAtMs = env.clock.monotonicMs()
@@ -180,7 +180,7 @@ export class StoreNode implements StoreFace {
   #follow(config: LiveConfig, { folder, onlineFile }: StoreStorage): void {
     config.onChange = values => {
       updateStoreSettings(this.settings, values)
-      if (this.#assembly !== undefined) this.#assembly.vitals.isOn = this.settings.isTimed
+      if (this.#assembly !== undefined) this.#assembly.latencies.isOn = this.settings.isTimed
       this.store?.onConfigChanged()
     }
     const file = folder === undefined ? onlineFile : onlineFileIn(folder)
@@ -211,7 +211,7 @@ export class StoreNode implements StoreFace {
       },
       ...(diskSpace !== undefined && { diskSpace: () => this.#diskSpace(diskSpace) }),
     })
-    assembly.vitals.isOn = settings.isTimed
+    assembly.latencies.isOn = settings.isTimed
     return assembly
   }
 
@@ -221,7 +221,7 @@ export class StoreNode implements StoreFace {
     if (!this.#tls) warnIfExposed(this.env, [address, statusAddress, grpcAddress, standardGrpc.isEnabled ? standardGrpc.address : ''])
     const coprocessor = new CoprocessorService({ env: this.env, settings: settings.coprocessor, reads: () => assembly.txns })
     this.#closers.add(() => coprocessor.close())
-    assembly.vitals.load = () => ({ process: processLoad(), coprocessor: coprocessorLoad(coprocessor.metrics()) })
+    assembly.latencies.load = () => ({ process: processLoad(), coprocessor: coprocessorLoad(coprocessor.metrics()) })
     const handlers = this.#tls === undefined ? assembly.handlers : withRoleLimits(assembly.handlers)
     this.#server = await assembly.listen(settings.address, {
       budgets: settings.budgets, handlers: {
@@ -246,7 +246,7 @@ export class StoreNode implements StoreFace {
     if (settings.statusAddress === '') return
     const metrics = new NodeMetrics({ node: settings.address }, () => this.storeId === 0 ? {} : { store: String(this.storeId) })
     metrics.add(() => server.metrics())
-    metrics.add(this.#socketFigures)
+    metrics.add(this.#socketMetrics)
     metrics.add(() => assembly.metrics())
     metrics.add(() => coprocessor.metrics())
     metrics.addCoresQuota()
@@ -270,7 +270,7 @@ export class StoreNode implements StoreFace {
     const { pd, knownStores, identity, incarnation, adapter, clusterFeatures } = assembly
     return {
       keeper, pd, engine: storage.engine, raftLog: storage.raftLog, knownStores, identity, meta: this.#meta(this.storeId as StoreId),
-      incarnation: incarnation ?? keeper.knownLife ?? 0, timestampMs: adapter?.timestampMs ?? this.env.clock.wallMs(),
+      incarnation: incarnation ?? keeper.confirmedIncarnation ?? 0, timestampMs: adapter?.timestampMs ?? this.env.clock.wallMs(),
       features: clusterFeatures,
     }
   }

@@ -7,7 +7,7 @@ import type { Region } from '../../common/region.js'
 import type { RaftLog } from '../../engine/api.js'
 import { PdRefusedError } from '../../pd/api.js'
 import type { PdClient } from '../../pd/api.js'
-import type { BeatsDone, StorePd } from '../../store/api.js'
+import type { HeartbeatsDone, StorePd } from '../../store/api.js'
 import type { RegionBeat, RegionRoute, Responses, SplitIds, StoreMeta, StoreStats } from '../../wire/messages.js'
 import { loadPdPosition, savePdPosition } from './pd-position.js'
 import type { V1Transactions } from './v1-transactions.js'
@@ -17,11 +17,11 @@ import type { V1Transactions } from './v1-transactions.js'
  * heartbeats, to notice new stores and report its regions again.
  */
 const youngMs = 5_000
-const youngBeatMs = 150
+const earlyHeartbeatMs = 150
 /** A recurring warning is logged at most this often. */
 const againMs = 30_000
 /** One request carries at most this many region heartbeats. */
-const beatsPerRequestMax = 256
+const heartbeatsPerRequestMax = 256
 /** Bounds on the polling interval that PD requests. */
 const pollMsMin = 50
 const pollMsMax = 10_000
@@ -66,8 +66,8 @@ export class StorePdAdapter implements StorePd {
   /** Set when a digest of all led regions is due after `#beats`. */
   #led: (() => LedSummary) | undefined
   /** The latest caller's callback. Operators name their region, so it can receive all of them. */
-  #answer: BeatsDone | undefined
-  #isBeating = false
+  #answer: HeartbeatsDone | undefined
+  #isSending = false
   #stats: StoreStats | undefined
   #lastStats: StoreStats | undefined
   #tsoBound: { readonly boundMs: number; readonly atMs: number } | undefined
@@ -132,7 +132,7 @@ export class StorePdAdapter implements StorePd {
     this.#ask<RegionRoute | undefined>('GetRegion', this.#pd.getRegion(emptyBytes), done)
   }
 
-  regionHeartbeat(beats: readonly RegionBeat[], done: BeatsDone, led?: () => LedSummary): void {
+  regionHeartbeat(beats: readonly RegionBeat[], done: HeartbeatsDone, led?: () => LedSummary): void {
     if (this.#isClosed) return
     for (const beat of beats) {
       this.#beats.delete(beat.region.regionId)
@@ -140,15 +140,15 @@ export class StorePdAdapter implements StorePd {
     }
     this.#led = led ?? this.#led
     this.#answer = done
-    this.#sendBeats()
+    this.#sendHeartbeats()
   }
 
-  #sendBeats(): void {
-    if (this.#isBeating || this.#isClosed || (this.#beats.size === 0 && this.#led === undefined)) return
-    this.#isBeating = true
+  #sendHeartbeats(): void {
+    if (this.#isSending || this.#isClosed || (this.#beats.size === 0 && this.#led === undefined)) return
+    this.#isSending = true
     const beats: RegionBeat[] = []
     for (const [regionId, beat] of this.#beats) {
-      if (beats.length === beatsPerRequestMax) break
+      if (beats.length === heartbeatsPerRequestMax) break
       beats.push(beat)
       this.#beats.delete(regionId)
     }
@@ -157,9 +157,9 @@ export class StorePdAdapter implements StorePd {
     const from = isAll ? { storeId: this.#options.storeId, ...this.#led!() } : undefined
     if (isAll) this.#led = undefined
     this.#ask('RegionHeartbeat', this.#pd.regionHeartbeat(beats, from), answer => {
-      this.#isBeating = false
+      this.#isSending = false
       this.#answer?.(answer?.operators ?? [], isAll ? answer?.knowsAll : undefined)
-      this.#sendBeats()
+      this.#sendHeartbeats()
     })
   }
 
@@ -231,7 +231,7 @@ export class StorePdAdapter implements StorePd {
   #whileYoung(): void {
     const { env } = this.#options
     if (this.#isClosed || env.clock.monotonicMs() - (this.#bornAtMs ?? 0) > youngMs) return
-    env.setTimer(youngBeatMs, () => {
+    env.setTimer(earlyHeartbeatMs, () => {
       this.repeatHeartbeat()
       this.#whileYoung()
     })

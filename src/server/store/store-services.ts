@@ -37,8 +37,8 @@ export function storeHandlers(store: StoreApi, env: Env, txns: Txns, ttlClock?: 
       store.transferLeader(context, toStoreId, error => { respond(error === undefined ? ok({}) : err(error)) })
     },
     WarmLog: ({ regionId, fromIndex }, respond) => { store.warmLog(regionId, fromIndex, () => { respond(ok({})) }) },
-    SurveyReplicas: store.salvage.survey,
-    Salvage: store.salvage.carryOut,
+    SurveyReplicas: store.unsafeRecovery.survey,
+    Salvage: store.unsafeRecovery.carryOut,
     ListPeers: ({ regionId }, respond) => { respond(ok({ peers: store.peers(regionId) })) },
     SnapshotBegin: ({ snapshotId, envelope, totalBytes }, respond) => {
       store.snapshots.begin(snapshotId, envelope, totalBytes, error => { respond(error === undefined ? ok({}) : err(error)) })

@@ -1,6 +1,6 @@
 import type { PeerId } from '../../common/ids.js'
 import type { PeerRef, Region } from '../../common/region.js'
-import type { MergeWish } from '../../pd/core/merge-checker.js'
+import type { MergeOperator } from '../../pd/core/merge-checker.js'
 import { engineKeyOf, wireKeyOfText } from '../../rawkv/codec.js'
 import { engineKeyOf as engineKeyOfTxn } from '../../verify/transactions/txn-keys.js'
 import type { Operator } from '../../wire/messages.js'
@@ -11,7 +11,7 @@ import type { Scene } from './scene.js'
 export class ClusterAdmin {
   #isStopped = false
 
-  constructor(readonly world: Scene, readonly onMerge: (wish: MergeWish) => void) {}
+  constructor(readonly world: Scene, readonly onMerge: (merge: MergeOperator) => void) {}
 
   start(): void {
     const { admin } = this.world.plan
@@ -132,9 +132,9 @@ export class ClusterAdmin {
     if (pair === undefined) return this.#split()
     const { source: { regionId, epoch }, target } = pair
     this.#note(`merge into region ${target.regionId}`, regionId)
-    const wish: MergeWish = { kind: 'mergeRegion', regionId, epoch, target: target.regionId }
-    this.#operator(wish)
-    this.onMerge(wish)
+    const merge: MergeOperator = { kind: 'mergeRegion', regionId, epoch, target: target.regionId }
+    this.#operator(merge)
+    this.onMerge(merge)
   }
 
   /** While one replica is down, asks PD to remove another one, and sometimes also to transfer leadership to the dead one. */

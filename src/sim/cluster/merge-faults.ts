@@ -3,7 +3,7 @@ import type { RegionId } from '../../common/ids.js'
 import { encodeBytes } from '../../common/memcomparable.js'
 import { Cf } from '../../engine/api.js'
 import { userKey } from '../../mvcc/keys.js'
-import type { MergeWish } from '../../pd/core/merge-checker.js'
+import type { MergeOperator } from '../../pd/core/merge-checker.js'
 import { unequalText } from '../../store/merge/merge-rules.js'
 import { regionKey } from '../../store/apply/state-records.js'
 import type { SimRandom } from '../random.js'
@@ -33,7 +33,7 @@ export class MergeFaults {
   constructor(readonly world: MergeScene) { this.#random = world.random.fork('merge-faults') }
 
   /** Arranges for the engine of the target's leader to lack the source's last writes when the merge commits. */
-  onWished({ regionId, target }: MergeWish): void {
+  onMergeRequested({ regionId, target }: MergeOperator): void {
     const { world } = this
     this.#targets.set(regionId, target)
     if (world.plan.disk.stallChance === 0 || world.scheduler.now < this.#calmUntil) return

@@ -5,7 +5,7 @@ import type { PeerInfo } from '../../wire/messages.js'
 import type { SimRandom } from '../random.js'
 import type { Scene } from './scene.js'
 
-type Wish = readonly [action: string, scheduler: string]
+type Change = readonly [action: string, scheduler: string]
 
 /** Adds, pauses and removes schedulers, and scatters regions, at random. At the end it restores the defaults, which must converge. */
 export class Schedulers {
@@ -34,7 +34,7 @@ export class Schedulers {
 
   stop(): void { this.#isStopped = true }
 
-  #draw(store: number): Wish {
+  #draw(store: number): Change {
     const random = this.#random
     if (random.chance(0.15)) return [random.pick(['pause', 'resume', 'resume'])!, 'all']
     const names = [
@@ -44,7 +44,7 @@ export class Schedulers {
     return [random.pick(['add', 'add', 'add', 'remove', 'pause', 'resume'])!, random.pick(names)!]
   }
 
-  #change([action, scheduler]: Wish): void { this.#ask(`${action} ${scheduler}`, this.#pd.changeScheduling({ action, scheduler })) }
+  #change([action, scheduler]: Change): void { this.#ask(`${action} ${scheduler}`, this.#pd.changeScheduling({ action, scheduler })) }
 
   #ask(what: string, answer: Promise<unknown>): void {
     const { scheduler, trace } = this.#scene
@@ -58,12 +58,12 @@ export class Schedulers {
   mistake(state: SchedulingState): string | undefined {
     if (this.#scene.plan.schedulersMs === 0) return undefined
     if (this.#asking > 0) return 'PD has not answered about its schedulers'
-    const wishes: readonly Wish[] = [
-      ...state.schedulers.filter(({ kind }) => !defaultSchedulers.includes(kind)).map(({ name }): Wish => ['remove', name]),
-      ...defaultSchedulers.filter(name => !state.isOn(name)).map((name): Wish => ['add', name]),
+    const changes: readonly Change[] = [
+      ...state.schedulers.filter(({ kind }) => !defaultSchedulers.includes(kind)).map(({ name }): Change => ['remove', name]),
+      ...defaultSchedulers.filter(name => !state.isOn(name)).map((name): Change => ['add', name]),
       ...state.isPaused ? [['resume', 'all'] as const] : [],
     ]
-    for (const wish of wishes) this.#change(wish)
-    return wishes.length === 0 ? undefined : `PD has yet to ${wishes[0]!.join(' ')}`
+    for (const change of changes) this.#change(change)
+    return changes.length === 0 ? undefined : `PD has yet to ${changes[0]!.join(' ')}`
   }
 }

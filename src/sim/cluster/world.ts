@@ -158,7 +158,7 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
       this.trace.event({ time: this.scheduler.now, node: 'nemesis', region: 0, kind, detail })
     })
     this.#mergeFaults = new MergeFaults(this)
-    this.admin = new ClusterAdmin(this, wish => { this.#mergeFaults.onWished(wish) })
+    this.admin = new ClusterAdmin(this, merge => { this.#mergeFaults.onMergeRequested(merge) })
     this.diskFaults = new DiskFaults(this, random.fork('disk-faults'))
     const prober = this.#machine('prober').boot()
     this.prober = new Prober(this, prober, plan.probeMs)

@@ -13,7 +13,7 @@ export interface ModelSize {
   readonly storeLimit: number
 }
 
-export interface CaseFigures {
+export interface CaseResult {
   /** Simulated time from the disturbance to the goal. */
   readonly seconds: number
   readonly leaderMoves: number
@@ -114,7 +114,7 @@ export const cases = {
 } as const satisfies Record<string, Case>
 export type CaseName = keyof typeof cases
 
-export function figuresOf({ groups: { moves, regions }, stores }: PdModel, tookMs: number): CaseFigures {
+export function resultOf({ groups: { moves, regions }, stores }: PdModel, tookMs: number): CaseResult {
   const leaderMoves = moves.filter(move => move.of === 'leader').length
   return {
     seconds: Math.round(tookMs / 1_000), leaderMoves, replicaMoves: moves.length - leaderMoves, regions: regions.size,
@@ -123,7 +123,7 @@ export function figuresOf({ groups: { moves, regions }, stores }: PdModel, tookM
 }
 
 /** @throws OracleFailure */
-export function runCase(name: CaseName, { seed, stores, regions, storeLimit }: ModelSize): CaseFigures {
+export function runCase(name: CaseName, { seed, stores, regions, storeLimit }: ModelSize): CaseResult {
   const { config, labelsOf, disturb }: Case = cases[name]
   const model = new PdModel(seed, { storeLimit, ...config })
   model.fill(regions, evenly(Array.from({ length: stores }, (_, at) => model.addStore(labelsOf?.(at, stores)))))
@@ -133,6 +133,6 @@ export function runCase(name: CaseName, { seed, stores, regions, storeLimit }: M
   model.until('PD reaches the goal', isReached, caseMsMax)
   const tookMs = model.time.now - fromMs
   model.settle(caseMsMax)
-  if (!isReached()) throw new OracleFailure('PD stays at the goal', 'sim/pd-model/cases.ts', JSON.stringify(figuresOf(model, tookMs)))
-  return figuresOf(model, tookMs)
+  if (!isReached()) throw new OracleFailure('PD stays at the goal', 'sim/pd-model/cases.ts', JSON.stringify(resultOf(model, tookMs)))
+  return resultOf(model, tookMs)
 }

@@ -3,9 +3,9 @@ import type { Command } from 'commander'
 import { storeLimitMax } from '../../pd/core/schedule/config.js'
 import { OracleFailure } from '../failure.js'
 import { cases, runCase } from './cases.js'
-import type { CaseFigures, CaseName, ModelSize } from './cases.js'
+import type { CaseResult, CaseName, ModelSize } from './cases.js'
 import { measureScale } from './scale.js'
-import type { ScaleFigures } from './scale.js'
+import type { ScaleResult } from './scale.js'
 
 interface Flags extends Omit<ModelSize, 'seed'> {
   readonly seed?: number
@@ -44,11 +44,11 @@ function runOne(name: CaseName | undefined, { seed = 1, stores, regions, storeLi
   }
   try {
     if (name === undefined) {
-      const figures = measureScale(size, add)
-      say({ ok: true, ...figures }, scaleText(size, figures))
+      const result = measureScale(size, add)
+      say({ ok: true, ...result }, scaleText(size, result))
     } else {
-      const figures = runCase(name, size)
-      say({ ok: true, ...figures }, `✓ ${name.padEnd(18)} ${caseText(figures)}`)
+      const result = runCase(name, size)
+      say({ ok: true, ...result }, `✓ ${name.padEnd(18)} ${caseText(result)}`)
     }
   } catch (error) {
     if (!(error instanceof OracleFailure)) throw error
@@ -62,16 +62,16 @@ function runOne(name: CaseName | undefined, { seed = 1, stores, regions, storeLi
 
 const percent = (share: number): string => `${(100 * share).toFixed(1)} %`
 
-const caseText = ({ seconds, leaderMoves, replicaMoves, regions, leaderSpread, dataSpread }: CaseFigures): string =>
+const caseText = ({ seconds, leaderMoves, replicaMoves, regions, leaderSpread, dataSpread }: CaseResult): string =>
   `${seconds} s simulated, ${replicaMoves} replicas and ${leaderMoves} leaders moved; ${regions} regions, `
   + `leaders ±${percent(leaderSpread)}, data ±${percent(dataSpread)}`
 
-const scaleText = ({ stores, regions }: ModelSize, figures: ScaleFigures): string => [
+const scaleText = ({ stores, regions }: ModelSize, result: ScaleResult): string => [
   `✓ sim pd  ${stores} stores, ${regions} regions`,
-  `  heartbeats  ${figures.beatsPerSecond} regions/s, ${figures.firstBeatsPerSecond} the first time (without sockets and decoding)`,
-  `  memory      ${Math.round(figures.heapBytesPerRegion * 1e6 / 2 ** 20)} MiB of PD's heap per million regions; `
-    + `peak RSS ${Math.round(figures.rssBytes / 2 ** 20)} MiB, with the model's own copy of them`,
-  `  one core    ${percent(figures.idleLoad)} idle`,
-  ...figures.storesAdded === 0 ? []
-    : [`  balance     ${figures.storesAdded} stores added: ${caseText(figures)}; ${percent(figures.balancingLoad)} of a core`],
+  `  heartbeats  ${result.beatsPerSecond} regions/s, ${result.firstBeatsPerSecond} the first time (without sockets and decoding)`,
+  `  memory      ${Math.round(result.heapBytesPerRegion * 1e6 / 2 ** 20)} MiB of PD's heap per million regions; `
+    + `peak RSS ${Math.round(result.rssBytes / 2 ** 20)} MiB, with the model's own copy of them`,
+  `  one core    ${percent(result.idleLoad)} idle`,
+  ...result.storesAdded === 0 ? []
+    : [`  balance     ${result.storesAdded} stores added: ${caseText(result)}; ${percent(result.balancingLoad)} of a core`],
 ].join('\n')

@@ -96,7 +96,7 @@ export class ModelGroups {
     return left
   }
 
-  beatOf(region: ModelRegion): RegionBeat {
+  heartbeatOf(region: ModelRegion): RegionBeat {
     const silentMs = (peer: PeerRef): number => this.#time.now - (this.storeOf(peer).diedAtMs ?? Infinity)
     const down = region.peers.filter(peer => silentMs(peer) > peerDownMs)
     return {

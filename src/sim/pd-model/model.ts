@@ -127,7 +127,7 @@ export class PdModel {
 
   /** @returns true if the digest matches what PD knows */
   #tell(store: ModelStore, led: LedRegions | undefined): boolean {
-    const all = [...store.changed].map(region => this.groups.beatOf(region))
+    const all = [...store.changed].map(region => this.groups.heartbeatOf(region))
     store.changed.clear()
     for (;;) {
       const beats = all.splice(0, beatsPerRequest)

@@ -1,12 +1,12 @@
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { growHeapAs } from '../../server/process/v8-tuning.js'
-import { caseMsMax, figuresOf, isBalanced } from './cases.js'
-import type { CaseFigures, ModelSize } from './cases.js'
+import { caseMsMax, resultOf, isBalanced } from './cases.js'
+import type { CaseResult, ModelSize } from './cases.js'
 import { evenly, PdModel } from './model.js'
 
 /** Times are the CPU time of PD's own code on this machine, excluding sockets and decoding. */
-export interface ScaleFigures extends CaseFigures {
+export interface ScaleResult extends CaseResult {
   /** Heartbeat rates for regions that are new to PD, and for known ones. */
   readonly firstBeatsPerSecond: number
   readonly beatsPerSecond: number
@@ -35,7 +35,7 @@ function heapBytes(): number {
 }
 
 /** Measures PD's cost for a cluster of this size: heartbeats, idle load, and filling new stores. @throws OracleFailure */
-export function measureScale({ seed, stores, regions, storeLimit }: ModelSize, storesAdded = Math.ceil(stores / 100)): ScaleFigures {
+export function measureScale({ seed, stores, regions, storeLimit }: ModelSize, storesAdded = Math.ceil(stores / 100)): ScaleResult {
   growHeapAs('pd')
   const model = new PdModel(seed, { storeLimit })
   let spentMs = { beats: 0, tick: 0, other: 0 }
@@ -66,7 +66,7 @@ export function measureScale({ seed, stores, regions, storeLimit }: ModelSize, s
   const fromMs = model.time.now
   const balancingLoad = during(() => { model.until('new stores are filled', () => isBalanced(model), caseMsMax) }).load
   return {
-    ...figuresOf(model, model.time.now - fromMs), firstBeatsPerSecond, beatsPerSecond, heapBytesPerRegion, idleLoad, balancingLoad,
+    ...resultOf(model, model.time.now - fromMs), firstBeatsPerSecond, beatsPerSecond, heapBytesPerRegion, idleLoad, balancingLoad,
     rssBytes: 1_024 * process.resourceUsage().maxRSS, storesAdded,
   }
 }

@@ -68,9 +68,9 @@ const known: Readonly<Record<keyof SimulateOptions, true>> = {
 
 /** @param only  a seed from the environment, which overrides the options @throws InvalidArgumentError */
 export function toSettings(options: SimulateOptions, only: number | undefined): Settings {
-  const stranger = Object.keys(options).find(name => !(name in known))
-  if (stranger !== undefined) {
-    throw new InvalidArgumentError(`"${stranger}" is not an option of simulate; use ${Object.keys(known).join(', ')}`)
+  const unknown = Object.keys(options).find(name => !(name in known))
+  if (unknown !== undefined) {
+    throw new InvalidArgumentError(`"${unknown}" is not an option of simulate; use ${Object.keys(known).join(', ')}`)
   }
   const { faults = true, globals = 'reported', client = {}, print } = options
   const seed = only ?? (options.seed === undefined ? undefined : whole('seed', options.seed, 0))

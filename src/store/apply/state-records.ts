@@ -31,7 +31,7 @@ export interface ApplyState {
  *   `swallowed` lists the peers of regions that were merged into this one, which are deleted with its old rows.
  * - `tombstone`: this peer id and all lower ones are destroyed permanently. `into` is the region that it was merged into, if any.
  * - `invited`: a message from a region at `confVer` created the peer, and it has no data yet.
- * - `ending`: unsafe recovery is about to give its rows to new regions (salvage.ts). The peer exists as long as the engine has
+ * - `ending`: unsafe recovery is about to give its rows to new regions (unsafe-recovery.ts). The peer exists as long as the engine has
  *   its metadata.
  */
 export type LogRecord =

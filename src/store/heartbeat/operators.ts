@@ -36,7 +36,7 @@ export class Operators {
       this.#shared.env.log('warn', 'operator.refused', { region: operator.regionId, reason })
       const asked = this.#shared.peers.get(operator.regionId)
       if (asked !== undefined) {
-        asked.hasUnknownWish = true
+        asked.hasUnknownOperator = true
         this.#tools.changed(asked)
       }
       return
@@ -80,7 +80,7 @@ export class Operators {
       case 'addLearner': return this.#change(peer, [{ type: 'addLearner', peer: { ...operator.peer, role: 'learner' } }])
       case 'promoteLearner': return this.#change(peer, [{ type: 'addNode', peer: { ...operator.peer, role: 'voter' } }])
       case 'removePeer': return this.#change(peer, [{ type: 'removeNode', peer: operator.peer }])
-      case 'changePeers': return this.#change(peer, operator.peers.map(asWished))
+      case 'changePeers': return this.#change(peer, operator.peers.map(asMemberChange))
       case 'transferLeader':
         // Do not abort a transfer that is already in progress. PD will resend the operator.
         if (operator.peer.peerId === peer.peerId || peer.node.leadTransferee !== 0) return
@@ -131,4 +131,4 @@ export class Operators {
   }
 }
 
-const asWished = (peer: PeerRef): MemberChange => ({ type: votes(peer) ? 'addNode' : 'addLearner', peer })
+const asMemberChange = (peer: PeerRef): MemberChange => ({ type: votes(peer) ? 'addNode' : 'addLearner', peer })

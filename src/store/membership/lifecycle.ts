@@ -40,14 +40,14 @@ export class Lifecycle {
   #parkedCount = 0
   /** The regions of peers that messages created. Those that have since been initialized are pruned when the set is full. */
   readonly #unborn = new Set<RegionId>()
-  readonly #ghosts: StalePeers
+  readonly #stalePeers: StalePeers
 
   constructor(shared: StoreShared, context: PeerContext, turn: Turn, onChanged: (peer: Peer) => void) {
     this.#shared = shared
     this.#context = context
     this.#turn = turn
     this.#onChanged = onChanged
-    this.#ghosts = new StalePeers(shared, turn)
+    this.#stalePeers = new StalePeers(shared, turn)
   }
 
   #tombstoneOf(id: RegionId): Extract<LogRecord, { state: 'tombstone' }> | undefined {
@@ -77,7 +77,7 @@ export class Lifecycle {
     if (this.#shared.lost.has(regionId)) return this.#succeedLost(envelope)
     if (peer === undefined) return leaving.has(regionId) ? this.#hurryBurial(envelope) : this.#birth(envelope, isFree)
     if (peer.isTaken) return undefined
-    if (to.peerId === peer.peerId) return this.#isFromStranger(peer, envelope) ? undefined : peer
+    if (to.peerId === peer.peerId) return this.#isFromNonMember(peer, envelope) ? undefined : peer
     // The region has a newer peer on this store, so the local one was removed, even if it never learned of that.
     if (to.peerId > peer.peerId && !peer.isInstalling && births.has(envelope.message.type)) {
       this.destroy(peer, 'replaced by a newer peer')
@@ -97,11 +97,11 @@ export class Lifecycle {
     if (to.peerId <= peerId) return
     lost.delete(regionId)
     leaving.add(regionId)
-    this.bury({ regionId, peerId, region: undefined })
+    this.tombstone({ regionId, peerId, region: undefined })
   }
 
   /** A removed peer that missed its removal would campaign forever. Respond to its vote requests with a tombstone message. */
-  #isFromStranger(peer: Peer, envelope: RaftEnvelope): boolean {
+  #isFromNonMember(peer: Peer, envelope: RaftEnvelope): boolean {
     const { region } = peer
     const { from, epoch, message } = envelope
     if (region === undefined) return false
@@ -123,14 +123,14 @@ export class Lifecycle {
     const { type, context } = envelope.message
     // A context marks a merge, except on a vote: older versions echo the vote request, and that of a transfer has a context.
     if (context.length === 0 || votes.has(type)) this.destroy(peer, 'another peer reported that it was removed')
-    else if (this.#ghosts.isFree(peer, context)) this.destroy(peer, 'another peer reported that its region was merged')
+    else if (this.#stalePeers.isFree(peer, context)) this.destroy(peer, 'another peer reported that its region was merged')
   }
 
   #birth(envelope: RaftEnvelope, isFree: boolean): Peer | undefined {
     const { regionId, to, message, startKey, endKey, epoch: { confVer } } = envelope
     const tombstone = this.#tombstoneOf(regionId)
     const inTheWay = this.#shared.table.overlapping(startKey, endKey)
-    if (this.#ghosts.answer(envelope, tombstone?.into, inTheWay)) return undefined
+    if (this.#stalePeers.answer(envelope, tombstone?.into, inTheWay)) return undefined
     if (tombstone !== undefined && to.peerId <= tombstone.peerId) return undefined
     if (!births.has(message.type)) return undefined
     if (!isFree && (inTheWay.length > 0 || this.#shared.arrivingIn(envelope) !== undefined)) {
@@ -334,7 +334,7 @@ export class Lifecycle {
   /** Handles PD's view of a region, which was requested because the peer has not had a leader for a long time. */
   onVerdict(peer: Peer, current: Region | undefined): void {
     if (peer.isRemoved || peer.isInstalling) return
-    if (current === undefined) return this.#ghosts.ask(peer)
+    if (current === undefined) return this.#stalePeers.ask(peer)
     const isMember = current.peers.some(one => one.peerId === peer.peerId)
     // PD's view may be older than the peer's own.
     if (!isMember && current.epoch.confVer > peer.confVerKnown) this.destroy(peer, 'PD reports that it is no longer a member')
@@ -356,13 +356,13 @@ export class Lifecycle {
     this.abandon(peer, 'this peer was removed')
     this.#shared.observers.destroyed(peer.regionId)
     if (peer.commitUnsaved && peer.state !== undefined) this.#turn.saveCommit(peer)
-    this.bury(peer)
+    this.tombstone(peer)
     // Also destroy the merged peers that a snapshot was about to replace, since it will not be installed.
-    for (const one of peer.swallowed) this.bury(one)
+    for (const one of peer.swallowed) this.tombstone(one)
   }
 
   /** Writes a tombstone and then deletes the rows. Also used after a restart, to finish an interrupted destruction. */
-  bury({ regionId, peerId, region, into }: Doomed): void {
+  tombstone({ regionId, peerId, region, into }: Doomed): void {
     const { log } = this.#shared
     const batch = log.batch()
     batch.state(regionId, LogStateKind.Region, encodeLogRecord({ state: 'tombstone', peerId, into }))

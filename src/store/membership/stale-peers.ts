@@ -27,8 +27,8 @@ export class StalePeers {
 
   /** Asks other stores whether the region was merged. That PD does not know the region is no proof, because PD's view may be incomplete. */
   ask(peer: Peer): void {
-    const { region, strangers } = peer
-    this.#askThem(peer, region?.peers ?? this.#allStores([...strangers.values()]))
+    const { region, nonMembers } = peer
+    this.#askThem(peer, region?.peers ?? this.#allStores([...nonMembers.values()]))
     if (region === undefined) return
     this.#shared.deps.pd.getRegion(region.startKey, heir => {
       this.#shared.guarded(() => { if (heir !== undefined && !peer.isRemoved) this.#askThem(peer, heir.peers) })

@@ -45,16 +45,16 @@ const takenMax = 64
 const recordVersion = 1
 
 /** The target of a merge and its required epoch. */
-export type MergeWish = Pick<Merging, 'target' | 'epoch'>
+export type MergeTarget = Pick<Merging, 'target' | 'epoch'>
 
-const writeWish = (writer: ByteWriter, { target, epoch: { confVer, version } }: MergeWish): ByteWriter =>
+const writeTarget = (writer: ByteWriter, { target, epoch: { confVer, version } }: MergeTarget): ByteWriter =>
   writer.uint(target).uint(confVer).uint(version)
-const readWish = (reader: ByteReader): MergeWish =>
+const readTarget = (reader: ByteReader): MergeTarget =>
   ({ target: regionId(reader.uint()), epoch: { confVer: reader.uint(), version: reader.uint() } })
 
 export function writeMergeFacts(writer: ByteWriter, { merging, taken, takenSince }: MergeFacts): ByteWriter {
   writer.u8(merging === undefined ? 0 : 1)
-  if (merging !== undefined) writeWish(writer, merging).uint(merging.index).uint(merging.term).uint(merging.wallMs)
+  if (merging !== undefined) writeTarget(writer, merging).uint(merging.index).uint(merging.term).uint(merging.wallMs)
   writer.uint(takenSince).uint(taken.length)
   for (const one of taken) writer.uint(one.regionId).uint(one.by).uint(one.version)
   return writer
@@ -62,7 +62,7 @@ export function writeMergeFacts(writer: ByteWriter, { merging, taken, takenSince
 
 export function readMergeFacts(reader: ByteReader): MergeFacts {
   const merging = reader.u8() === 0 ? undefined
-    : { ...readWish(reader), index: logIndex(reader.uint()), term: term(reader.uint()), wallMs: reader.uint() }
+    : { ...readTarget(reader), index: logIndex(reader.uint()), term: term(reader.uint()), wallMs: reader.uint() }
   const takenSince = reader.uint()
   const taken: Taken[] = []
   for (let left = reader.uint(); left > 0; left--) {
@@ -130,20 +130,20 @@ function entryOf(kind: number, epoch: Epoch, wallMs: number, writer: ByteWriter)
 
 const bodyOf = (data: Uint8Array): ByteReader => new ByteReader(data.subarray(entryHeaderBytes), 'merge entry', 'wide')
 
-export const encodePrepareMerge = (wish: MergeWish, epoch: Epoch, wallMs: number): Uint8Array =>
-  entryOf(EntryKind.PrepareMerge, epoch, wallMs, writeWish(new ByteWriter('wide'), wish))
+export const encodePrepareMerge = (merge: MergeTarget, epoch: Epoch, wallMs: number): Uint8Array =>
+  entryOf(EntryKind.PrepareMerge, epoch, wallMs, writeTarget(new ByteWriter('wide'), merge))
 
 /** Rebuilds a region's PrepareMerge entry, because a replica that was initialized by a Raft snapshot does not have it in its log. */
-export const prepareOf = ({ index, term, wallMs, ...wish }: Merging, { confVer, version }: Epoch): Entry => ({
-  type: EntryType.Normal, index, term, data: encodePrepareMerge(wish, { confVer: confVer - 1, version: version - 1 }, wallMs),
+export const prepareOf = ({ index, term, wallMs, ...merge }: Merging, { confVer, version }: Epoch): Entry => ({
+  type: EntryType.Normal, index, term, data: encodePrepareMerge(merge, { confVer: confVer - 1, version: version - 1 }, wallMs),
 })
 
 /** @throws StorageError('corruption') */
-export function decodePrepareMerge(data: Uint8Array): MergeWish {
+export function decodePrepareMerge(data: Uint8Array): MergeTarget {
   const reader = bodyOf(data)
-  const wish = readWish(reader)
+  const merge = readTarget(reader)
   reader.end()
-  return wish
+  return merge
 }
 
 export function encodeCommitMerge({ source, prepare }: CommitMerge, epoch: Epoch, wallMs: number): Uint8Array {

@@ -100,8 +100,8 @@ export class Merges {
 
   #prepare(source: Peer, targetId: RegionId): string | undefined {
     const { shared: { peers, env, observers }, turn } = this.#ports
-    const wish = { target: targetId, epoch: peers.get(targetId)!.region!.epoch }
-    const data = encodePrepareMerge(wish, source.region!.epoch, Math.floor(env.clock.wallMs()))
+    const proposal = { target: targetId, epoch: peers.get(targetId)!.region!.epoch }
+    const data = encodePrepareMerge(proposal, source.region!.epoch, Math.floor(env.clock.wallMs()))
     if (!source.proposeShape(data, () => { this.#thaw(source) })) return 'the leader is not accepting proposals'
     observers.reshaping(source)
     env.log('info', 'merge.prepare', { region: source.regionId, target: targetId })
@@ -213,7 +213,7 @@ export class Merges {
     for (const [source, target] of this.#taken) {
       if (source.isRemoved) this.#taken.delete(source)
       // The target was destroyed, or a Raft snapshot took it past the merge.
-      else if (target.isRemoved || (target.state !== undefined && hasTaken(target.state.merge, source.regionId))) this.#bury(source)
+      else if (target.isRemoved || (target.state !== undefined && hasTaken(target.state.merge, source.regionId))) this.#destroy(source)
     }
     if (this.#frozen.size + this.#taken.size === 0) return
     const isFresh = [...this.#frozen.values()].some(({ sinceMs }) => this.#nowMs - sinceMs < storeLimits.mergeFreshMs)
@@ -221,12 +221,12 @@ export class Merges {
     this.#ports.shared.later(isFresh ? storeLimits.mergePollMs : storeLimits.mergeFreshMs, this.#run)
   }
 
-  #bury(source: Peer): void { this.#ports.lifecycle.destroy(source, 'its region was merged') }
+  #destroy(source: Peer): void { this.#ports.lifecycle.destroy(source, 'its region was merged') }
 
   #drive(source: Peer, merging: Merging, frozen: Frozen): void {
     const fate = this.#fateOf(source, merging)
     if (fate === 'unknown') frozen.decidedIn ??= source.node.term
-    if (fate === 'taken') this.#bury(source)
+    if (fate === 'taken') this.#destroy(source)
     else if (fate === 'open') this.#commit(source, merging, frozen)
     else if (fate === 'void' || hasSurvivedEverywhere(source, frozen)) this.#rollBack(source, merging, frozen)
     // Another store may know more about the target, and a new term can prove that the source has survived.

@@ -4,7 +4,7 @@ import type { Hibernation } from './hibernation.js'
 import type { Lifecycle } from '../membership/lifecycle.js'
 import type { Peer } from './peer.js'
 import type { Quarantine } from '../health/quarantine.js'
-import type { RegionBeats } from '../heartbeat/region-beats.js'
+import type { RegionHeartbeats } from '../heartbeat/region-heartbeats.js'
 import type { StoreShared } from '../shared.js'
 import type { Turn } from '../turn.js'
 
@@ -13,7 +13,7 @@ interface TickPorts {
   readonly turn: Turn
   readonly hibernation: Hibernation
   readonly quarantine: Quarantine
-  readonly beats: RegionBeats
+  readonly heartbeats: RegionHeartbeats
   readonly lifecycle: Lifecycle
 }
 
@@ -31,14 +31,14 @@ export class PeerTicks {
   }
 
   #look(peer: Peer, now: number): void {
-    const { shared: { counters, elections, timetable }, turn, hibernation, quarantine, beats } = this.#ports
+    const { shared: { counters, elections, timetable }, turn, hibernation, quarantine, heartbeats } = this.#ports
     counters.regionTicks++
     peer.deferral.end()
     if (elections.mayTick(peer, timetable.ticks.now)) peer.tick(now)
     if (peer.isLeader) hibernation.look(peer, now)
     if (peer.isStuck) quarantine.treat(peer)
     // The pending replicas have caught up. Report that at once, because PD's next operator step waits for it.
-    if (peer.hasPendingReplicas && peer.isLeader && pendingPeersOf(peer).length === 0) beats.changed(peer)
+    if (peer.hasPendingReplicas && peer.isLeader && pendingPeersOf(peer).length === 0) heartbeats.changed(peer)
     if (now - peer.lastPatrolMs >= storeLimits.patrolMs) this.#patrolPeer(peer, now)
     if (peer.hasWork) turn.markDirty(peer)
   }

@@ -85,7 +85,7 @@ export class Peer implements Whereabouts {
   /** A change of voters is waiting for the voters to prove that they are alive. */
   isCountingVotes = false
   /** PD sent an operator that this version does not support. The next heartbeat reports that. */
-  hasUnknownWish = false
+  hasUnknownOperator = false
   isRemoved = false
   /** This replica has damaged rows. It reports that to the leader and so to PD, which replaces it. */
   isDamaged = false
@@ -100,7 +100,7 @@ export class Peer implements Whereabouts {
   /** The other members that have reported damaged rows. */
   readonly damaged = new Set<PeerId>()
   /** The latest term that was reported to the observers. */
-  toldTerm: Term
+  notifiedTerm: Term
   /** The commit index has advanced and is not yet written to the log. */
   commitUnsaved = false
   /** Set while the expiry sweeper reads rows to delete, and must know of concurrent writes. */
@@ -138,7 +138,7 @@ export class Peer implements Whereabouts {
   lastTxnIndex = 0
   readonly heardFrom = new Map<PeerId, number>()
   /** Recent senders that are not known members, so that responses can be routed before the region is known. */
-  readonly strangers = new Map<PeerId, PeerRef>()
+  readonly nonMembers = new Map<PeerId, PeerRef>()
   /** The index of the last committed entry that may change the epoch. */
   #epochEnds = logIndex(0)
   readonly #pace: LeaderPace
@@ -156,7 +156,7 @@ export class Peer implements Whereabouts {
     this.state = start.state
     this.#invitedAt = start.invitedAt ?? 0
     this.provenIndex = start.hardState.commit
-    this.toldTerm = start.hardState.term
+    this.notifiedTerm = start.hardState.term
     this.removals = new Removals(context.log)
     this.heardTick = context.ticks.now
     const confState = confStateOf(start.state?.region)
@@ -210,7 +210,7 @@ export class Peer implements Whereabouts {
   }
 
   peerRef(id: PeerId): PeerRef | undefined {
-    return this.region?.peers.find(peer => peer.peerId === id) ?? this.strangers.get(id)
+    return this.region?.peers.find(peer => peer.peerId === id) ?? this.nonMembers.get(id)
   }
 
   get leaderRef(): PeerRef | undefined { return this.node.lead === 0 ? undefined : this.peerRef(this.node.lead) }
@@ -440,12 +440,12 @@ export class Peer implements Whereabouts {
 
   /** Remembers a non-member's store, for responses. Only the last few are kept; an evicted sender will retry. */
   #meet(from: PeerRef): void {
-    this.strangers.delete(from.peerId)
-    this.strangers.set(from.peerId, from)
-    if (this.strangers.size <= storeLimits.strangersMax) return
-    for (const id of this.strangers.keys()) {
-      if (id !== this.node.lead) this.strangers.delete(id)
-      if (this.strangers.size <= storeLimits.strangersMax) return
+    this.nonMembers.delete(from.peerId)
+    this.nonMembers.set(from.peerId, from)
+    if (this.nonMembers.size <= storeLimits.nonMembersMax) return
+    for (const id of this.nonMembers.keys()) {
+      if (id !== this.node.lead) this.nonMembers.delete(id)
+      if (this.nonMembers.size <= storeLimits.nonMembersMax) return
     }
   }
 
@@ -454,7 +454,7 @@ export class Peer implements Whereabouts {
     const isMember = (id: PeerId): boolean => this.region?.peers.some(peer => peer.peerId === id) === true
     for (const id of this.heardFrom.keys()) if (!isMember(id)) this.heardFrom.delete(id)
     for (const id of this.damaged) if (!isMember(id)) this.damaged.delete(id)
-    for (const id of this.strangers.keys()) if (isMember(id)) this.strangers.delete(id)
+    for (const id of this.nonMembers.keys()) if (isMember(id)) this.nonMembers.delete(id)
   }
 
   /**

@@ -10,7 +10,7 @@ import type {
   Cf, Engine, EngineSnapshot, Hot, PendingRead, ReadDone, RecordReader, ScanOptions, ScanPage, SharedSnapshot, ValuesPage,
 } from '../../engine/api.js'
 import { PinEndedError } from '../api.js'
-import type { Pin, PinWish } from '../api.js'
+import type { Pin, PinRequest } from '../api.js'
 import { storeLimits } from '../config.js'
 import { containRead } from '../contained-callbacks.js'
 
@@ -37,7 +37,7 @@ interface Holder {
   readonly engine: Pick<Engine, 'snapshot'>
 }
 
-const crowded: ServerError = { kind: 'ServerIsBusy', reason: 'too many reads are holding engine snapshots', backoffMs: 20 }
+const overloaded: ServerError = { kind: 'ServerIsBusy', reason: 'too many reads are holding engine snapshots', backoffMs: 20 }
 const late: ServerError = { kind: 'DeadlineExceeded' }
 /** The error for a read that is older than the history of removals. The client retries. */
 const forgotten: ServerError = { kind: 'StaleCommand' }
@@ -71,10 +71,10 @@ export class Pins {
   get era(): number { return this.#era }
 
   /** Pins the engine's current state. @param region  the region that the reader may read */
-  take(region: Region, visibleIndex: LogIndex, { range, readTs, forMs }: PinWish): Result<Pin, ServerError> {
+  take(region: Region, visibleIndex: LogIndex, { range, readTs, forMs }: PinRequest): Result<Pin, ServerError> {
     if (this.#pins.size >= storeLimits.pinsMax) {
       this.#refused++
-      return err(crowded)
+      return err(overloaded)
     }
     const { env, engine } = this.#holder
     // Copy the keys, which would otherwise keep the whole request buffer alive.

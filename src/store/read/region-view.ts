@@ -6,7 +6,7 @@ import type { Result } from '../../common/result.js'
 import type { TrafficMeter } from '../../common/traffic.js'
 import type { EngineReader } from '../../engine/api.js'
 import type { RequestContext } from '../../wire/messages.js'
-import type { Pin, PinWish, RegionView } from '../api.js'
+import type { Pin, PinRequest, RegionView } from '../api.js'
 import type { Peer } from '../peer/peer.js'
 import type { Pins } from './pins.js'
 
@@ -49,9 +49,9 @@ export class PeerView implements RegionView {
     return this.visibleIndex
   }
 
-  pin(wish: PinWish): Result<Pin, ServerError> {
+  pin(request: PinRequest): Result<Pin, ServerError> {
     const { pins } = this.#source.shared
-    return pins.take(this.region, this.visibleIndex, this.#timeoutMs === 0 ? wish : { forMs: this.#timeoutMs, ...wish })
+    return pins.take(this.region, this.visibleIndex, this.#timeoutMs === 0 ? request : { forMs: this.#timeoutMs, ...request })
   }
 
   ended(readTs?: Ts): ServerError | undefined { return this.#source.shared.pins.endedSince(this.#era, this.region, readTs) }

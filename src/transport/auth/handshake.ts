@@ -26,22 +26,22 @@ export interface ClusterSecret {
 export const nonceBytes = 32
 const roleNumbers = { client: 0, store: 1, pd: 2 } as const
 const sideBytes = 4 + 4 + 8 + 1 + 8 + 8 + nonceBytes
-const lifeBytes = 8 + 8 + 8
-const tellsLife = (hello: Hello): boolean => ((hello.features ?? 0n) & features.incarnations) !== 0n
+const incarnationBytes = 8 + 8 + 8
+const hasIncarnation = (hello: Hello): boolean => ((hello.features ?? 0n) & features.incarnations) !== 0n
 
 /** The bytes that a proof signs (docs/wire-protocol.md, "Proof"). */
 function statement(by: 'dialler' | 'acceptor', dialler: Hello, acceptor: Hello): Uint8Array {
   const label = utf8(`karst proof 1 ${by}`.padEnd(32, '\0'))
-  const lives = tellsLife(dialler) && tellsLife(acceptor) ? [dialler, acceptor] : []
-  const message = new Uint8Array(label.length + 2 * sideBytes + lives.length * lifeBytes)
+  const signed = hasIncarnation(dialler) && hasIncarnation(acceptor) ? [dialler, acceptor] : []
+  const message = new Uint8Array(label.length + 2 * sideBytes + signed.length * incarnationBytes)
   message.set(label)
   writeSide(message, label.length, dialler)
   writeSide(message, label.length + sideBytes, acceptor)
   const view = new DataView(message.buffer, label.length + 2 * sideBytes)
-  lives.forEach(({ incarnation, newerIncarnation, pdGeneration }, at) => {
-    view.setBigUint64(at * lifeBytes, BigInt(incarnation ?? 0), true)
-    view.setBigUint64(at * lifeBytes + 8, BigInt(newerIncarnation ?? 0), true)
-    view.setBigUint64(at * lifeBytes + 16, BigInt(pdGeneration ?? 0), true)
+  signed.forEach(({ incarnation, newerIncarnation, pdGeneration }, at) => {
+    view.setBigUint64(at * incarnationBytes, BigInt(incarnation ?? 0), true)
+    view.setBigUint64(at * incarnationBytes + 8, BigInt(newerIncarnation ?? 0), true)
+    view.setBigUint64(at * incarnationBytes + 16, BigInt(pdGeneration ?? 0), true)
   })
   return message
 }
@@ -77,7 +77,7 @@ const otherSecret = (theirs: Hello): string => `${nameOf(theirs)} has another cl
 const noProof = (theirs: Hello): string =>
   `${nameOf(theirs)} proves no cluster secret: it runs an older version of karst, which cannot join this cluster`
 
-export const olderLife = (theirs: Hello): string => `${nameOf(theirs)} has since been started from another copy of its folder: `
+export const staleText = (theirs: Hello): string => `${nameOf(theirs)} has since been started from another copy of its folder: `
   + 'the newer process now owns the id'
 
 /** @returns why the two sides are incompatible, or undefined. A cluster id of 0n is not known yet, and matches any. */
@@ -111,16 +111,16 @@ export class AcceptorHandshake {
   readonly #random: Random
   readonly #hello: () => Hello
   readonly #secret: ClusterSecret
-  readonly #bearers: Incarnations | undefined
+  readonly #incarnations: Incarnations | undefined
   #ours: Hello | undefined
   #theirs: Hello | undefined
   #isDone = false
 
-  constructor(random: Random, hello: () => Hello, secret: ClusterSecret, bearers?: Incarnations) {
+  constructor(random: Random, hello: () => Hello, secret: ClusterSecret, incarnations?: Incarnations) {
     this.#random = random
     this.#hello = hello
     this.#secret = secret
-    this.#bearers = bearers
+    this.#incarnations = incarnations
   }
 
   /** The remote side's Hello, once the handshake is complete. */
@@ -152,13 +152,13 @@ export class AcceptorHandshake {
   onProof(proof: Uint8Array): Refusal | undefined {
     const theirs = this.#theirs!
     if (!isSame(proof, this.#secret.sign(statement('dialler', theirs, this.#ours!)))) return refuse(otherSecret(theirs), true)
-    if (this.#newerThan(theirs) !== undefined) return refuse(olderLife(theirs))
+    if (this.#newerThan(theirs) !== undefined) return refuse(staleText(theirs))
     this.#isDone = true
     return undefined
   }
 
   #newerThan(theirs: Hello): number | undefined {
-    return theirs.role === this.#ours?.role ? this.#bearers?.newerThan(theirs) : undefined
+    return theirs.role === this.#ours?.role ? this.#incarnations?.newerThan(theirs) : undefined
   }
 
   /** Compares the cluster ids again if this node's was unknown at the handshake. @returns the reason to close the connection */

@@ -1,7 +1,7 @@
 import type { Hello } from '../../wire/messages.js'
 
 /** A node's newest authenticated incarnation, and the callbacks that close its connections. */
-interface Bearer {
+interface Instance {
   incarnation: number
   readonly ends: Set<() => void>
 }
@@ -13,7 +13,7 @@ interface Bearer {
  */
 export class Incarnations {
   /** Bounded by the number of nodes, because only connections that proved the cluster secret are recorded. */
-  readonly #nodes = new Map<number, Bearer>()
+  readonly #nodes = new Map<number, Instance>()
 
   /** @returns the id's current incarnation if `theirs` is older */
   newerThan({ nodeId, incarnation }: Hello): number | undefined {
@@ -30,12 +30,12 @@ export class Incarnations {
     // Older versions of karst send no incarnation.
     if (incarnation === undefined) return () => {}
     const known = this.#nodes.get(nodeId)
-    const bearer = known?.incarnation === incarnation ? known : { incarnation, ends: new Set<() => void>() }
-    bearer.ends.add(end)
-    if (bearer !== known) {
-      this.#nodes.set(nodeId, bearer)
+    const instance = known?.incarnation === incarnation ? known : { incarnation, ends: new Set<() => void>() }
+    instance.ends.add(end)
+    if (instance !== known) {
+      this.#nodes.set(nodeId, instance)
       for (const endOlder of known?.ends ?? []) endOlder()
     }
-    return () => { bearer.ends.delete(end) }
+    return () => { instance.ends.delete(end) }
   }
 }

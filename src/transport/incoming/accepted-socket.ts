@@ -1,6 +1,6 @@
 import type { Connection, ConnectionHandler, Env } from '../../common/env.js'
 import type { Identity } from '../../common/roles.js'
-import type { Admission, Standing } from './admission.js'
+import type { Admission, AdmissionState } from './admission.js'
 import { transportLimits } from '../limits.js'
 
 /** A WebSocket close reason holds at most 123 bytes. */
@@ -24,7 +24,7 @@ export class AcceptedSocket implements Connection {
   identity: Identity | undefined
   /** Frees the large-message slot of this connection, if it has one. */
   freeSlot: (() => void) | undefined
-  #standing: Standing = 'stranger'
+  #admissionState: AdmissionState = 'handshaking'
   readonly #env: Env
   readonly #admission: Admission
   readonly #address: string
@@ -51,9 +51,9 @@ export class AcceptedSocket implements Connection {
   bufferedBytes(): number { return this.#socket?.bufferedBytes() ?? 0 }
 
   admit(isPeer: boolean): void {
-    if (this.#isEnded || this.#standing !== 'stranger') return
-    this.#standing = this.#admission.admit(this.#address, isPeer ? 'peer' : 'client')
-    if (this.#standing === 'refused') this.#end(1013, 'too many connections')
+    if (this.#isEnded || this.#admissionState !== 'handshaking') return
+    this.#admissionState = this.#admission.admit(this.#address, isPeer ? 'peer' : 'client')
+    if (this.#admissionState === 'refused') this.#end(1013, 'too many connections')
     // An authenticated node is trusted with memory, and must not keep a slot from a client.
     if (isPeer) this.freeSlot?.()
   }
@@ -74,7 +74,7 @@ export class AcceptedSocket implements Connection {
     if (this.#isEnded) return
     if (!isBinary) return this.#end(1003, 'binary messages only')
     const { pieceBytesMax } = transportLimits
-    if (this.#standing !== 'stranger' || message.length <= pieceBytesMax) return this.handler?.onMessage(message)
+    if (this.#admissionState !== 'handshaking' || message.length <= pieceBytesMax) return this.handler?.onMessage(message)
     // Requests may follow Hello in the same message. Hello is delivered first, so that they do not count against hello-size.
     this.handler?.onMessage(message.subarray(0, pieceBytesMax))
     if (!this.#isEnded) this.handler?.onMessage(message.subarray(pieceBytesMax))
@@ -89,7 +89,7 @@ export class AcceptedSocket implements Connection {
   onDrain(): void { if (!this.#isEnded) this.handler?.onDrain?.() }
 
   onGone(reason: string): void {
-    this.#admission.goes(this.#address, this.#standing)
+    this.#admission.onClose(this.#address, this.#admissionState)
     this.freeSlot?.()
     this.#socket = undefined
     if (this.#isEnded) return

@@ -18,10 +18,10 @@ export const defaultListenerLimits: ListenerLimits = {
 const reservedFor = ({ connectionsMax }: ListenerLimits): number => Math.min(256, Math.floor(connectionsMax / 10))
 
 /**
- * A connection's admission state. It is a `stranger` until its Hello, and for a node its proof, is accepted. A `refused` one no
+ * A connection's admission state. It is `handshaking` until its Hello, and for a node its proof, is accepted. A `refused` one no
  * longer counts for its address, but counts toward the total until its socket closes.
  */
-export type Standing = 'stranger' | 'client' | 'peer' | 'refused'
+export type AdmissionState = 'handshaking' | 'client' | 'peer' | 'refused'
 
 /** This many unauthenticated connections are accepted beyond the clients' share, so that nodes can still complete their handshake. */
 export const provingMax = 64
@@ -32,7 +32,7 @@ export const provingMax = 64
  */
 export class Admission {
   readonly #limits: ListenerLimits
-  readonly #counts = { stranger: 0, client: 0, peer: 0, refused: 0 }
+  readonly #counts = { handshaking: 0, client: 0, peer: 0, refused: 0 }
   /** The number of unauthenticated and client connections, by address. */
   readonly #ofAddress = new Map<string, number>()
   #refused = 0
@@ -40,45 +40,46 @@ export class Admission {
   constructor(limits: ListenerLimits) { this.#limits = limits }
 
   metrics(): Record<string, number> {
-    const { stranger, client, peer } = this.#counts
+    const { handshaking, client, peer } = this.#counts
     return {
-      transport_strangers: stranger, transport_clients: client, transport_peers: peer, transport_refused_connections_total: this.#refused,
+      transport_strangers: handshaking, transport_clients: client, transport_peers: peer,
+      transport_refused_connections_total: this.#refused,
     }
   }
 
   /** Counts a new connection. @returns false if it exceeds a limit and must be refused */
-  comes(address: string): boolean {
-    const { stranger, client, peer, refused } = this.#counts
-    const isFull = stranger + client + peer + refused >= this.#limits.connectionsMax
-    const mayProve = stranger < provingMax
+  onOpen(address: string): boolean {
+    const { handshaking, client, peer, refused } = this.#counts
+    const isFull = handshaking + client + peer + refused >= this.#limits.connectionsMax
+    const mayProve = handshaking < provingMax
     if (isFull || (!mayProve && this.#isOver(address, 1))) {
       this.#refused++
       return false
     }
-    this.#counts.stranger++
+    this.#counts.handshaking++
     this.#ofAddress.set(address, (this.#ofAddress.get(address) ?? 0) + 1)
     return true
   }
 
   /** Classifies a connection after its handshake. @returns `refused` if there are too many clients */
-  admit(address: string, who: 'client' | 'peer'): Standing {
-    const standing = who === 'client' && this.#isOver(address, 0) ? 'refused' : who
-    if (standing === 'refused') this.#refused++
-    this.#counts.stranger--
-    this.#counts[standing]++
-    if (standing !== 'client') this.#forget(address)
-    return standing
+  admit(address: string, who: 'client' | 'peer'): AdmissionState {
+    const state = who === 'client' && this.#isOver(address, 0) ? 'refused' : who
+    if (state === 'refused') this.#refused++
+    this.#counts.handshaking--
+    this.#counts[state]++
+    if (state !== 'client') this.#forget(address)
+    return state
   }
 
-  goes(address: string, standing: Standing): void {
-    this.#counts[standing]--
-    if (standing === 'stranger' || standing === 'client') this.#forget(address)
+  onClose(address: string, state: AdmissionState): void {
+    this.#counts[state]--
+    if (state === 'handshaking' || state === 'client') this.#forget(address)
   }
 
   #isOver(address: string, more: number): boolean {
     const { connectionsMax, connectionsPerAddressMax } = this.#limits
-    const { stranger, client } = this.#counts
-    return stranger + client + more > connectionsMax - reservedFor(this.#limits)
+    const { handshaking, client } = this.#counts
+    return handshaking + client + more > connectionsMax - reservedFor(this.#limits)
       || (this.#ofAddress.get(address) ?? 0) + more > connectionsPerAddressMax
   }
 

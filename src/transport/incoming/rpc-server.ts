@@ -34,7 +34,7 @@ export interface RpcServerOptions {
   /** Stores and PD members that connect must prove that they know it. */
   readonly secret: ClusterSecret
   /** For nodes that peers of their own role connect to. One instance serves all of a node's listeners and outgoing links. */
-  readonly bearers?: Incarnations | undefined
+  readonly incarnations?: Incarnations | undefined
   readonly handlers: RpcHandlers
   /** Receives Raft messages from other nodes; the bytes are owned. Without it, Raft frames are refused. */
   readonly onRaft?: ((envelope: RaftEnvelope) => void) | undefined
@@ -89,7 +89,7 @@ class Server implements RpcServer {
   readonly #held = { inboxBytes: 0 }
   readonly #unfinished: UnfinishedFrames
   #listener: Listener | undefined
-  #beatTimer: Timer | undefined
+  #tickTimer: Timer | undefined
   #needsRoomUntilMs = -Infinity
   #isClosed = false
   #warnedAtMs = -Infinity
@@ -102,11 +102,11 @@ class Server implements RpcServer {
     const budgets = options.budgets ?? defaultBudgets
     this.#room = new ResponseMemory({ bytesMax: budgets.answerBytesMax, shareBytesMax: transportLimits.unreadBytesBusy })
     this.#unfinished = new UnfinishedFrames({ bytesMax: budgets.unfinishedBytesMax, msMax: budgets.unfinishedMsMax })
-    this.#turns = new Turns(options.env, () => { this.#armBeat() })
+    this.#turns = new Turns(options.env, () => { this.#armTick() })
     const { compression, isReplicating = () => false } = options
     const framing = Framing.Segments | (compression === undefined ? 0 : Framing.Zstd)
     this.#parts = {
-      env: options.env, hello: () => joining(options.hello(), framing), secret: options.secret, bearers: options.bearers,
+      env: options.env, hello: () => joining(options.hello(), framing), secret: options.secret, incarnations: options.incarnations,
       handlers: options.handlers, compression, isReplicating,
       onRaft: options.onRaft, budgets, counters: this.#counters, turns: this.#turns, room: this.#room, held: this.#held,
       tunnels: new Tunnels(options.env, options.forwardsTo ?? (() => false)),
@@ -115,12 +115,12 @@ class Server implements RpcServer {
       warn: (event, fields) => this.#warn(event, fields),
       awaitRest: () => {
         this.#unfinished.makeRoom()
-        this.#armBeat()
+        this.#armTick()
       },
-      watch: () => { this.#armBeat() },
+      watch: () => { this.#armTick() },
       needRoom: () => {
         this.#needsRoomUntilMs = options.env.clock.monotonicMs() + 2 * transportLimits.stalledMsMax
-        this.#armBeat()
+        this.#armTick()
       },
       onDirty: connection => this.#onDirty(connection),
       onClosed: connection => { this.#connections.delete(connection) },
@@ -165,7 +165,7 @@ class Server implements RpcServer {
   close(): void {
     if (this.#isClosed) return
     this.#isClosed = true
-    this.#beatTimer?.cancel()
+    this.#tickTimer?.cancel()
     for (const connection of this.#connections) {
       connection.flush()
       connection.close('the server is closed')
@@ -208,18 +208,18 @@ class Server implements RpcServer {
   }
 
   /** Checks periodically for stalled clients while large reads wait or connections are paused, and for expired incomplete frames. */
-  #armBeat(): void {
-    if (this.#isClosed || this.#beatTimer !== undefined) return
-    this.#beatTimer = this.#env.setTimer(transportLimits.beatMs, () => {
-      this.#beatTimer = undefined
+  #armTick(): void {
+    if (this.#isClosed || this.#tickTimer !== undefined) return
+    this.#tickTimer = this.#env.setTimer(transportLimits.tickMs, () => {
+      this.#tickTimer = undefined
       const needsRoom = this.#turns.isLargeBlocked || this.#env.clock.monotonicMs() < this.#needsRoomUntilMs
       let isPaused = false
       for (const connection of [...this.#connections]) {
-        connection.beat(needsRoom)
+        connection.tick(needsRoom)
         isPaused ||= connection.isPaused
       }
       this.#unfinished.expire(this.#env.clock.monotonicMs())
-      if (needsRoom || isPaused || this.#unfinished.count > 0) this.#armBeat()
+      if (needsRoom || isPaused || this.#unfinished.count > 0) this.#armTick()
     })
   }
 }

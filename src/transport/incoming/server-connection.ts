@@ -17,7 +17,7 @@ import { CancelledRequests } from './cancelled-requests.js'
 import { ConnectionMemory } from '../memory/connection-memory.js'
 import { setDeadline } from '../deadline.js'
 import { FrameJoiner } from '../frame-joiner.js'
-import { AcceptorHandshake, olderLife } from '../auth/handshake.js'
+import { AcceptorHandshake, staleText } from '../auth/handshake.js'
 import type { Refusal } from '../auth/handshake.js'
 import { Inbox } from './inbox.js'
 import { transportLimits } from '../limits.js'
@@ -78,7 +78,7 @@ export class ServerConnection implements ConnectionHandler, TurnTaker, Unfinishe
     this.#memory = new ConnectionMemory(parts)
     this.#inbox = new Inbox(parts.held, this.#reader)
     this.#joiner = new FrameJoiner(parts, this, this.#inbox)
-    this.#handshake = new AcceptorHandshake(parts.env.random, parts.hello, parts.secret, parts.bearers)
+    this.#handshake = new AcceptorHandshake(parts.env.random, parts.hello, parts.secret, parts.incarnations)
     this.#helloTimer = setDeadline(parts.env, parts.budgets.helloMsMax, () => this.#protocolError('no Hello in time'))
   }
 
@@ -99,8 +99,8 @@ export class ServerConnection implements ConnectionHandler, TurnTaker, Unfinishe
     const { counters, turns, env, held, budgets } = this.#parts
     counters.add('transport_received_bytes_total', bytes.length)
     if (this.#tunnel !== undefined) return this.#tunnel.fromClient(bytes)
-    const stranger = this.#handshake.recheck()
-    if (stranger !== undefined) return this.#refuse({ reason: stranger, isForged: false })
+    const mismatch = this.#handshake.recheck()
+    if (mismatch !== undefined) return this.#refuse({ reason: mismatch, isForged: false })
     const isGreeting = this.#peer === undefined
     if (isGreeting && this.#inbox.bytes + this.#joiner.bytes + bytes.length > budgets.helloBytesMax) {
       return this.#protocolError(`${bytes.length} bytes before Hello; ${budgets.helloBytesMax} are allowed`)
@@ -199,7 +199,7 @@ export class ServerConnection implements ConnectionHandler, TurnTaker, Unfinishe
    * Closes a connection that has stopped reading. Called once a second while large reads wait for memory or a connection is paused.
    * @param areOthersWaiting whether other connections need the memory that it holds
    */
-  beat(areOthersWaiting: boolean): void {
+  tick(areOthersWaiting: boolean): void {
     if (this.#isClosed) return
     // Skip the call for connections with nothing unread, of which there may be ten thousand.
     if (this.#memory.unreadBytes > 0) this.#accountUnread()
@@ -235,7 +235,7 @@ export class ServerConnection implements ConnectionHandler, TurnTaker, Unfinishe
   #onFrame(frame: FrameReader): FrameError | undefined {
     const { kind } = frame
     this.#cost += frameUnits
-    if (this.#peer === undefined) return this.#onStranger(frame)
+    if (this.#peer === undefined) return this.#onHandshakeFrame(frame)
     if (kind >= requestKindMin && kind < responseBit) return this.#onRequest(frame)
     switch (kind) {
       case FrameKind.Raft: return deliverRaft(this.#parts, frame, this.#peer, this.#handshake.ownRole)
@@ -246,7 +246,7 @@ export class ServerConnection implements ConnectionHandler, TurnTaker, Unfinishe
   }
 
   /** Handles a frame that arrives before the handshake is complete. */
-  #onStranger(frame: FrameReader): FrameError | undefined {
+  #onHandshakeFrame(frame: FrameReader): FrameError | undefined {
     const { awaits } = this.#handshake
     if (frame.kind === FrameKind.ProtocolError) return this.#onProtocolError(frame)
     if (frame.kind === FrameKind.Hello && awaits === 'hello' && this.#tunnel === undefined) return this.#onHello(frame)
@@ -295,7 +295,7 @@ export class ServerConnection implements ConnectionHandler, TurnTaker, Unfinishe
       connection: this, stall: this.#stall, onDue: () => { if (!this.#isHeld) this.#markDirty() }, onFrame: frame => this.#onFrame(frame),
     })
     this.#memory.admit({ remote: this.#connection.remote, identity: this.#caller.identity, role: peer.role })
-    if (peer.role === this.#handshake.ownRole) this.#leave = this.#parts.bearers?.enter(peer, () => { this.close(olderLife(peer)) })
+    if (peer.role === this.#handshake.ownRole) this.#leave = this.#parts.incarnations?.enter(peer, () => { this.close(staleText(peer)) })
   }
 
   #refuse({ reason, isForged }: Refusal): void {

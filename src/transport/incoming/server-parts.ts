@@ -23,7 +23,7 @@ export interface ServerParts<C extends TurnTaker> {
   readonly env: Env
   readonly hello: () => Hello
   readonly secret: ClusterSecret
-  readonly bearers: Incarnations | undefined
+  readonly incarnations: Incarnations | undefined
   readonly handlers: RpcHandlers
   readonly onRaft: ((envelope: RaftEnvelope) => void) | undefined
   readonly compression: Compression | undefined

@@ -19,7 +19,7 @@ export class Stall {
     const [takenBytes, reportedBytes] = [sentBytes - unreadBytes, Math.min(this.reportedBytes, sentBytes)]
     // The two advance separately, because the kernel takes far more than the client has read.
     const readBytes = takenBytes + reportedBytes
-    const lostMs = transportLimits.beatMs - msAtMinimumRate(readBytes - this.#readBytes)
+    const lostMs = transportLimits.tickMs - msAtMinimumRate(readBytes - this.#readBytes)
     this.#behindMs = unreadBytes === 0 ? 0 : Math.max(0, this.#behindMs + lostMs)
     this.#readBytes = readBytes
     return this.#behindMs

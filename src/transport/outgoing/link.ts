@@ -78,7 +78,7 @@ export class Link implements ConnectionHandler {
   #wasHeard = false
   #isPingLate = false
   #isPinged = false
-  #silentBeats = 0
+  #silentTicks = 0
   #pings: FrameWriter | undefined
   /** When the unanswered pings were sent, oldest first. */
   readonly #pingTimes: number[] = []
@@ -103,7 +103,7 @@ export class Link implements ConnectionHandler {
 
   get isReady(): boolean { return this.#state === 'ready' }
   get isMidFrame(): boolean { return this.#pendingBytes > 0 }
-  get isSilent(): boolean { return (this.#silentBeats > 0 || this.#isPingLate) && !this.#wasHeard }
+  get isSilent(): boolean { return (this.#silentTicks > 0 || this.#isPingLate) && !this.#wasHeard }
 
   /** @returns false if the connection is lost, in which case onDown follows */
   send(bytes: Uint8Array): boolean {
@@ -160,8 +160,8 @@ export class Link implements ConnectionHandler {
     this.#pendingBytes = 0
     this.#receivedBytes += bytes.length
     this.#path.receivedBytes += bytes.length
-    const stranger = this.#handshake.recheck()
-    if (stranger !== undefined) return this.#protocolError(stranger)
+    const mismatch = this.#handshake.recheck()
+    if (mismatch !== undefined) return this.#protocolError(mismatch)
     const reader = this.#reader
     reader.reset(this.#connection.isGiving === true ? bytes : copyBytes(bytes))
     for (;;) {
@@ -234,7 +234,7 @@ export class Link implements ConnectionHandler {
       this.segments = new SegmentSender({ env: this.#env, path: this.#path, compression, send: bytes => { this.send(bytes) } })
     }
     this.#timer?.cancel()
-    this.#timer = this.#env.setTimer(transportLimits.beatMs, this.#beat, true)
+    this.#timer = this.#env.setTimer(transportLimits.tickMs, this.#tick, true)
     this.#log.ready()
     this.#owner.onReady(hello.value)
     return undefined
@@ -258,25 +258,25 @@ export class Link implements ConnectionHandler {
   }
 
   /** Counts intervals instead of elapsed time, so that a local pause of a minute is one silent interval and not sixty. */
-  readonly #beat = (): void => {
+  readonly #tick = (): void => {
     if (this.#state !== 'ready') return
     const isDraining = this.#isDraining()
-    this.#silentBeats = this.#wasHeard || !this.#isPinged || isDraining ? 0 : this.#silentBeats + 1
+    this.#silentTicks = this.#wasHeard || !this.#isPinged || isDraining ? 0 : this.#silentTicks + 1
     this.#wasHeard = this.#isPingLate = false
-    if (this.#silentBeats >= transportLimits.silentBeatsMax) return this.#fail('no response to pings')
+    if (this.#silentTicks >= transportLimits.silentTicksMax) return this.#fail('no response to pings')
     this.#isPinged = this.#owner.expectsAnswers() || this.segments?.awaitsReceipt === true
     if (this.#isPinged) this.#ping()
-    if (this.#silentBeats > 0) this.#owner.onSilent?.()
+    if (this.#silentTicks > 0) this.#owner.onSilent?.()
     const isWatched = this.#isPinged && this.#backlogBytes === 0 && this.#owner.onSilent !== undefined
-    this.#timer = isWatched ? this.#env.setTimer(transportLimits.beatMs / 2, this.#halfBeat)
-      : this.#env.setTimer(transportLimits.beatMs, this.#beat, true)
+    this.#timer = isWatched ? this.#env.setTimer(transportLimits.tickMs / 2, this.#halfTick)
+      : this.#env.setTimer(transportLimits.tickMs, this.#tick, true)
   }
 
   /** Reports silence early, at about the time when another store has been elected and the owner could use that instead. */
-  readonly #halfBeat = (): void => {
-    this.#timer = this.#env.setTimer(transportLimits.beatMs / 2, this.#beat)
+  readonly #halfTick = (): void => {
+    this.#timer = this.#env.setTimer(transportLimits.tickMs / 2, this.#tick)
     this.#isPingLate = !this.#wasHeard
-    if (this.#isPingLate && this.#silentBeats === 0) this.#owner.onSilent?.()
+    if (this.#isPingLate && this.#silentTicks === 0) this.#owner.onSilent?.()
   }
 
   /** A draining send buffer shows that the other side is alive, even though pings are queued behind it. */

@@ -376,7 +376,7 @@ class Channel implements RpcChannel, LinkOwner {
     if (call.deadlineMs <= nowMs && link.isMidFrame && !call.hadGrace) {
       // By then a ping will have shown whether there is a backlog.
       call.hadGrace = true
-      this.#postpone(call, nowMs + 2 * (transportLimits.beatMs + this.#path.rttMs))
+      this.#postpone(call, nowMs + 2 * (transportLimits.tickMs + this.#path.rttMs))
     }
     if (call.deadlineMs > nowMs) this.#path.extensions++
   }

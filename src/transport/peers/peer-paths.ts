@@ -53,7 +53,7 @@ export class PeerPaths {
     this.#countByZone()
     const paths = Array.from(this.#known.values(), ({ path }) => path)
     const sum = (of: (path: PeerPath) => number): number => paths.reduce((total, path) => total + of(path), 0)
-    const figures: Record<string, number> = {
+    const metrics: Record<string, number> = {
       ...this.#zoneBytes.read(), transport_segments_sent_total: sum(path => path.segments),
       transport_compression_saved_bytes_total: sum(path => path.savedBytes),
       transport_compression_skipped_bytes_total: sum(path => path.incompressibleBytes),
@@ -61,10 +61,10 @@ export class PeerPaths {
     }
     for (const [id, { path }] of this.#known) {
       if (path.connections === 0) continue
-      figures[`transport_peer_rtt_seconds{peer="${id}"}`] = path.rttMs / 1_000
-      figures[`transport_peer_window_bytes{peer="${id}"}`] = path.windowBytes
+      metrics[`transport_peer_rtt_seconds{peer="${id}"}`] = path.rttMs / 1_000
+      metrics[`transport_peer_window_bytes{peer="${id}"}`] = path.windowBytes
     }
-    return figures
+    return metrics
   }
 
   #place(id: StoreId, known: Known): void {

@@ -17,7 +17,7 @@ export interface RaftLinksOptions {
   readonly env: Env
   readonly hello: () => Hello
   readonly secret: ClusterSecret
-  readonly bearers?: Incarnations | undefined
+  readonly incarnations?: Incarnations | undefined
   /** Shared with the node's channels to the same nodes. Default: new ones. */
   readonly paths?: PeerPaths | undefined
   /** For messages to nodes in other zones. */
@@ -58,7 +58,8 @@ class Links implements RaftLinksHandle {
     const { env } = options
     const later = (tell: () => void): void => { env.defer(() => { if (!this.#isClosed) tell() }) }
     this.#parts = {
-      env, hello: options.hello, secret: options.secret, bearers: options.bearers, addressOf: options.addressOf, counters: this.#counters,
+      env, hello: options.hello, secret: options.secret, incarnations: options.incarnations,
+      addressOf: options.addressOf, counters: this.#counters,
       paths: options.paths ?? new PeerPaths(), compression: options.compression, ends: new StaggeredEnds(),
       // Shared by all targets, and large enough that a turn's messages to one of them need no allocation.
       writer: new FrameWriter(limits.frameBytesMax, keptBytes),

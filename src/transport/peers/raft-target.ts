@@ -10,7 +10,7 @@ import { envelopeBytes } from '../../wire/raft-block.js'
 import { Backoff } from '../outgoing/backoff.js'
 import type { Incarnations } from '../auth/incarnations.js'
 import type { Counters } from '../counters.js'
-import { olderLife } from '../auth/handshake.js'
+import { staleText } from '../auth/handshake.js'
 import type { ClusterSecret } from '../auth/handshake.js'
 import { transportLimits } from '../limits.js'
 import { Link } from '../outgoing/link.js'
@@ -28,7 +28,7 @@ export interface RaftTargetParts {
   readonly env: Env
   readonly hello: () => Hello
   readonly secret: ClusterSecret
-  readonly bearers: Incarnations | undefined
+  readonly incarnations: Incarnations | undefined
   readonly addressOf: (to: StoreId) => string | undefined
   readonly counters: Counters
   readonly paths: PeerPaths
@@ -144,20 +144,20 @@ export class RaftTarget implements LinkOwner {
 
   /** The address may now belong to another store, and either side may have been superseded by a newer incarnation. */
   refuses(theirs: Hello): string | undefined {
-    const { bearers, hello, onSuperseded } = this.#parts
+    const { incarnations, hello, onSuperseded } = this.#parts
     const ours = hello()
     if (theirs.role !== ours.role || theirs.nodeId !== this.to) {
       return `this is ${theirs.role} ${theirs.nodeId}, not ${ours.role} ${this.to}`
     }
     if (theirs.newerIncarnation !== undefined && theirs.newerIncarnation > (ours.incarnation ?? Infinity)) {
       onSuperseded()
-      return olderLife(ours)
+      return staleText(ours)
     }
-    return bearers?.newerThan(theirs) === undefined ? undefined : olderLife(theirs)
+    return incarnations?.newerThan(theirs) === undefined ? undefined : staleText(theirs)
   }
 
   onReady(theirs: Hello): void {
-    this.#leave = this.#parts.bearers?.enter(theirs, () => { this.#dropLink(olderLife(theirs)) })
+    this.#leave = this.#parts.incarnations?.enter(theirs, () => { this.#dropLink(staleText(theirs)) })
     const segments = this.#link?.segments
     this.#appends = segments && this.#queuesOn(segments)
     this.#parts.counters.add(linkUps)
@@ -273,7 +273,7 @@ export class RaftTarget implements LinkOwner {
         if (!this.#encode(envelopes, writer)) return undefined
         return writer === shared ? copyBytes(writer.view()) : writer.view()
       },
-      overdueAtMs: () => this.#env.clock.monotonicMs() + transportLimits.beatMs + 2 * this.#path.rttMs,
+      overdueAtMs: () => this.#env.clock.monotonicMs() + transportLimits.tickMs + 2 * this.#path.rttMs,
     })
   }
 

@@ -120,7 +120,7 @@ export class UwsListener implements Listener {
           return
         }
         const address = Buffer.from(response.getRemoteAddressAsText()).toString()
-        if (!this.#admission.comes(address)) {
+        if (!this.#admission.onOpen(address)) {
           response.writeStatus('503 Service Unavailable').writeHeader('retry-after', '1').end('too many connections', true)
           return
         }

@@ -26,7 +26,7 @@ const library = () => createRequire(import.meta.url)('ws') as { readonly WebSock
 /** A client that does not respond to a close frame within this time is disconnected. */
 const closeMsMax = 500
 const upgradeHeaderBytesMax = 8 << 10
-const beatMs = 1_000
+const tickMs = 1_000
 /** A connection is pinged after half of the time for which it may be silent. */
 const pingMs = transportLimits.silentMsMax / 2
 
@@ -52,14 +52,14 @@ export class WsListener implements Listener {
   /** For certificates below admin. Admission limits everybody by address. */
   readonly #quota: Quota
   readonly #sockets = new Set<WsSocket>()
-  readonly #http = createServer({ maxHeaderSize: upgradeHeaderBytesMax, connectionsCheckingInterval: beatMs }, (request, response) => {
+  readonly #http = createServer({ maxHeaderSize: upgradeHeaderBytesMax, connectionsCheckingInterval: tickMs }, (request, response) => {
     response.writeHead(426, { connection: 'close', upgrade: 'websocket' }).end('this port speaks karst, over WebSocket\n')
   })
   readonly #slots: LargeMessageSlots
   readonly #small = upgrader(transportLimits.pieceBytesMax)
   readonly #large = upgrader(transportLimits.messageBytesMax)
   #accepted = 0
-  #beat: NodeJS.Timeout | undefined
+  #tick: NodeJS.Timeout | undefined
 
   constructor(
     env: Env, limits: ListenerLimits, place: HostAndPort, accept: (connection: Connection) => ConnectionHandler, onGone: () => void,
@@ -95,7 +95,7 @@ export class WsListener implements Listener {
   metrics(): Record<string, number> { return { ...this.#admission.metrics(), ...this.#slots.metrics() } }
 
   close(): void {
-    clearInterval(this.#beat)
+    clearInterval(this.#tick)
     this.#http.close()
     this.#http.closeAllConnections()
     for (const socket of this.#sockets) socket.terminate()
@@ -118,10 +118,10 @@ export class WsListener implements Listener {
       if (share === undefined) return turnAway(overQuota(client, 'connections', this.#quota.max))
       tcp.once('close', () => { share.change(-1) })
     }
-    if (!this.#admission.comes(origin)) return turnAway('too many connections')
+    if (!this.#admission.onOpen(origin)) return turnAway('too many connections')
     // A browser would present its user's certificate for any site's page.
     if (identityOf(tcp) !== undefined && 'origin' in request.headers) {
-      this.#admission.goes(origin, 'stranger')
+      this.#admission.onClose(origin, 'handshaking')
       tcp.end('HTTP/1.1 403 Forbidden\r\nConnection: close\r\n\r\nweb pages cannot use this port', () => tcp.destroy())
       return
     }
@@ -130,7 +130,7 @@ export class WsListener implements Listener {
     // `ws` itself responds to a malformed upgrade request, and closes the socket.
     tcp.once('close', () => {
       if (isOpen) return
-      this.#admission.goes(origin, 'stranger')
+      this.#admission.onClose(origin, 'handshaking')
       freeSlot?.()
     })
     const server = freeSlot === undefined ? this.#small : this.#large
@@ -142,7 +142,7 @@ export class WsListener implements Listener {
 
   #onOpen(ws: WebSocket, tcp: Socket, { address, origin, isLocal, freeSlot }: Upgraded): void {
     this.#accepted++
-    this.#beat ??= setInterval(() => { for (const one of this.#sockets) one.beat() }, pingMs).unref()
+    this.#tick ??= setInterval(() => { for (const one of this.#sockets) one.tick() }, pingMs).unref()
     const socket = new WsSocket(ws, tcp)
     const accepted = new AcceptedSocket(this.#env, socket, this.#admission, origin, `${address}#${this.#accepted}`)
     accepted.identity = identityOf(tcp)
@@ -199,7 +199,7 @@ class WsSocket implements LowerSocket {
   }
 
   /** Pings the client, or disconnects it if it was silent. A paused connection is skipped, because its pongs are not read. */
-  beat(): void {
+  tick(): void {
     if (this.#isPaused) return
     if (!this.isAlive) return this.terminate()
     this.isAlive = false

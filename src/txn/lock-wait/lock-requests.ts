@@ -29,7 +29,7 @@ const waitersMax = 65_536
 const waitMsMax = 20_000
 /** A waiting prewrite or flush keeps its values in memory. */
 const writeWaitMsMax = 1_000
-const crowded = err<ServerError>({ kind: 'ServerIsBusy', reason: 'too many transactions are waiting for locks', backoffMs: 100 })
+const overloaded = err<ServerError>({ kind: 'ServerIsBusy', reason: 'too many transactions are waiting for locks', backoffMs: 100 })
 
 const nameOf = (startTs: Ts, key: Uint8Array): string => `${startTs} ${textKey(key)}`
 
@@ -124,7 +124,7 @@ export class LockRequests {
     const { lock } = error
     if (this.#env.clock.monotonicMs() >= untilMs) return false
     if (this.#waits.count >= waitersMax) {
-      answer(crowded)
+      answer(overloaded)
       return true
     }
     const wait: WaitForEntry = { txn: startTs, waitForTxn: lock.lockVersion, key: lock.key, ...tag && { tag } }

@@ -20,10 +20,10 @@ const { frameBytesMax } = limits
 const tooLarge: ServerError = { kind: 'LimitExceeded', limit: 'frameBytesMax', actual: frameBytesMax + 1, max: frameBytesMax }
 
 type Answer = Uint8Array | undefined | ScanPage
-const crowded = { kind: 'ServerIsBusy', reason: 'too many reads are waiting for the disk', backoffMs: 20 } as const satisfies ServerError
+const overloaded = { kind: 'ServerIsBusy', reason: 'too many reads are waiting for the disk', backoffMs: 20 } as const satisfies ServerError
 
 /** Like ReadDone. `crowded`: the read pool was full when the read had to continue. */
-type Fetched<T> = (result: Result<T, StorageError> | typeof crowded, blocksRead?: number) => void
+type Fetched<T> = (result: Result<T, StorageError> | typeof overloaded, blocksRead?: number) => void
 
 /** Thrown when a read misses the caches. `fetch` reads the data on a read thread. */
 class Cold extends Error {
@@ -63,7 +63,7 @@ function scanOn(reader: EngineReader, options: ScanOptions, done: Fetched<ScanPa
     const resume = result.ok && result.value.rows.length === 0 ? result.value.resume : undefined
     if (resume === undefined) return done(result, blocks)
     const rest = scanOn(reader, options.reverse === true ? { ...options, end: resume } : { ...options, start: resume }, done, blocks)
-    if (rest === undefined) done(crowded, blocks)
+    if (rest === undefined) done(overloaded, blocks)
   })
 }
 
@@ -108,7 +108,7 @@ export function readPacked<T>(view: RegionView, read: PackedRead<T>, done: (resu
     if (ended !== undefined) return done(err(ended))
     done(settle(view, answer.ok ? decoded(() => answer.value, read) as Found<T> : { thrown: answer.error }))
   })
-  if (pending === undefined) done(err(crowded))
+  if (pending === undefined) done(err(overloaded))
 }
 
 /** The values of a prefix of the keys, as many as fit into `bytesMax` and at least one, in one read of the engine. */
@@ -120,7 +120,7 @@ export function readValues(
     const ended = view.ended()
     done(ended !== undefined ? err(ended) : settle(view, answer.ok ? answer : { thrown: answer.error }))
   })
-  if (pending === undefined) done(err(crowded))
+  if (pending === undefined) done(err(overloaded))
 }
 
 /** Like readPacked, for rows that are sent to a client. It also records their size for the heat map. */
@@ -160,7 +160,7 @@ function settle<T>(view: RegionView, found: Found<T>): Result<T, ServerError> {
 
 function readOn<T>(
   pin: EngineReader, trace: RequestTrace | undefined, fetched: Map<string, Answer>, read: Read<T>,
-  done: (found: Found<T> | typeof crowded) => void,
+  done: (found: Found<T> | typeof overloaded) => void,
 ): void {
   const found = attempt(pin, fetched, read)
   if (!(found instanceof Cold)) return done(found)
@@ -171,5 +171,5 @@ function readOn<T>(
     fetched.set(found.question, answer.value)
     readOn(pin, trace, fetched, read, done)
   })
-  if (pending === undefined) done(crowded)
+  if (pending === undefined) done(overloaded)
 }

@@ -50,7 +50,7 @@ const resolversMax = 2
 const openMax = 65_536
 const rawMode = 0x72
 
-const crowded = err<ServerError>({
+const overloaded = err<ServerError>({
   kind: 'ServerIsBusy', reason: `this store has reached its limit of ${openMax} open watch requests`, backoffMs: 200,
 })
 const noVersions = err<ServerError>({
@@ -120,7 +120,7 @@ export class WatchHub implements RegionObserver {
     const cursor = { ts: after, key: afterKey }
     const tooOld = this.#answers.tooOld(cursor)
     if (tooOld !== undefined) return respond(tooOld)
-    if (this.#open >= openMax) return respond(crowded)
+    if (this.#open >= openMax) return respond(overloaded)
     this.#open++
     const region = this.#regionOf(led)
     const poll: Poll = {

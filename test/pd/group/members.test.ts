@@ -2,7 +2,7 @@ import t from 'tap'
 import { fromUtf8 } from '../../../src/common/bytes.js'
 import { ClusterState } from '../../../src/pd/core/cluster-state.js'
 import type { PdNode } from '../../../src/pd/pd-node.js'
-import { pdFigures } from '../../../src/server/http/pd-pages.js'
+import { pdMetrics } from '../../../src/server/http/pd-pages.js'
 import { play, refusalOf } from '../cluster-kit.js'
 import type { Cluster } from '../cluster-kit.js'
 import { rounds } from '../../long.js'
@@ -129,7 +129,7 @@ t.test('a member that never starts is listed as such and does not count', t => p
   await c.startMember('pd-4')
   t.ok(await votes(c, 'pd-4') < 3_000)
   t.equal(rolesAt(leaderOf(c))['ghost'], 'awaited')
-  t.match(pdFigures(leaderOf(c)), { 'pd_members{role="awaited"}': 1, 'pd_members{role="voter"}': 4, pd_members_silent: 1 })
+  t.match(pdMetrics(leaderOf(c)), { 'pd_members{role="awaited"}': 1, 'pd_members{role="voter"}': 4, pd_members_silent: 1 })
   t.match(await refusalOf(c.pd.transferPdLeader(ghost)), /only a voter/)
   await c.pd.removeMember(ghost)
   t.same(Object.keys(rolesAt(leaderOf(c))), ['pd-1', 'pd-2', 'pd-3', 'pd-4'])
@@ -230,7 +230,7 @@ t.test('a leader that is cut from one follower, or from one store, stays', t => 
   c.cut(leader, [c.followers[0]!, 'store-1'])
   await c.sleep(rounds(90_000, 600_000))
   t.same([c.leader, leaderOf(c).describe().term], [leader, term])
-  t.match(pdFigures(leaderOf(c)), { pd_stores_locked_out: 1, pd_members_silent: 1 })
+  t.match(pdMetrics(leaderOf(c)), { pd_stores_locked_out: 1, pd_members_silent: 1 })
 }))
 
 t.test('a leader that only its followers reach hands over', async t => {
@@ -255,7 +255,7 @@ t.test('a leader whose disk hangs hands over', t => play(t, { members: 3, stores
   c.machine(leader).disk.stuckUntil = c.now + 60_000
   t.ok(await c.until('another leader', () => ![leader, ''].includes(c.leader)) <= 3_000)
   await c.sleep(20_000)
-  t.ok(pdFigures(c.members.get(leader)!)['pd_disk_stalled_seconds']! > 19)
+  t.ok(pdMetrics(c.members.get(leader)!)['pd_disk_stalled_seconds']! > 19)
   const { errors, longestMs } = await end()
   t.same(errors, [])
   t.ok(longestMs < 1_000, `${longestMs} ms`)
@@ -278,7 +278,7 @@ t.test('a sole member goes on routing while its disk hangs', t => play(t, { memb
 
 t.test('each figure of the cluster is told by one member, and none of a buried store', t => play(t, { members: 3, stores: 4 }, async c => {
   const own = /^pd_(is_leader|has_lease|raft_|disk_|region_sync_)/
-  const scrape = (): [string, number][] => [...c.members.values()].flatMap(node => Object.entries(pdFigures(node))).filter(([name]) => !own.test(name))
+  const scrape = (): [string, number][] => [...c.members.values()].flatMap(node => Object.entries(pdMetrics(node))).filter(([name]) => !own.test(name))
   const buried = (await c.pd.getStores()).at(-1)!
   c.kill('store-4')
   for (const state of ['offline', 'tombstone'] as const) await c.pd.putStore({ ...buried, state }, true)

@@ -122,7 +122,7 @@ t.test(`an hour of ${busy} busy regions takes less than 32 MiB for 10,000, and h
     regions.forEach(({ regionId }, at) => rows.push(regionId, 10 * rateOf(at, nowMs), 9, 9, 9))
     nowMs += stepMs
     recorder.heard(storeId(1), 1, { sequence: nowMs, ms: stepMs, rows })
-    if (nowMs % (10 * minute) === 0) for (const region of regions) tree.putBeat(model.groups.beatOf(region))
+    if (nowMs % (10 * minute) === 0) for (const region of regions) tree.putHeartbeat(model.groups.heartbeatOf(region))
   }
   const bytes = memoryBytes() - before
   t.ok(bytes <= 32 * mib * busy / 10_000, `${(bytes / mib).toFixed(1)} MiB; by its own count ${(recorder.history.bytes / mib).toFixed(1)}`)

@@ -6,7 +6,7 @@ import type { Region } from '../../../src/common/region.js'
 import { RegionFeed } from '../../../src/pd/core/region-feed.js'
 import { RegionTree } from '../../../src/pd/core/region-tree.js'
 import { Routes } from '../../../src/pd/regions/routes.js'
-import { pdFigures } from '../../../src/server/http/pd-pages.js'
+import { pdMetrics } from '../../../src/server/http/pd-pages.js'
 import type { SyncPosition } from '../../../src/wire/member-messages.js'
 import { play, refusalOf } from '../cluster-kit.js'
 import { TestEnv, World } from '../kit.js'
@@ -34,7 +34,7 @@ t.test('a follower gets all regions in bounded pages, however far it falls behin
       largest = Math.max(largest, page.beats.length)
       if (world.random() < 0.2) return true
       if (position.copyFrom === undefined && page.copyFrom !== undefined) copies++
-      for (const beat of page.beats) follower.putBeat(beat)
+      for (const beat of page.beats) follower.putHeartbeat(beat)
       position = page
       return page.behind > 0 || page.copyFrom !== undefined
     }
@@ -81,10 +81,10 @@ t.test('a new leader routes before any store has reached it, and decides nothing
   await c.split('b', 'c', 'd')
   await c.sleep(11_000)
   const routes = async (): Promise<string> => JSON.stringify((await c.routes()).map(({ region, leader }) => [region, leader]))
-  const figures = (): Record<string, number> => pdFigures(c.members.get(c.leader)!)
+  const figures = (): Record<string, number> => pdMetrics(c.members.get(c.leader)!)
   const before = await routes()
   for (const name of c.followers) {
-    t.equal(pdFigures(c.members.get(name)!)['pd_region_sync_regions'], 4)
+    t.equal(pdMetrics(c.members.get(name)!)['pd_region_sync_regions'], 4)
     c.cut(name, c.stores.keys())
   }
   c.kill(c.leader)
@@ -111,6 +111,6 @@ t.test('schedulers go on within five seconds of a change of leader, long before 
     await c.split('b', 'c', 'd')
     await c.sleep(65_000 - c.now)
     await c.pd.transferPdLeader(c.memberId(c.followers[0]!))
-    const ms = await c.until('all is confirmed', () => pdFigures(c.members.get(c.leader)!)['pd_scheduling_knows_regions'] === 1)
+    const ms = await c.until('all is confirmed', () => pdMetrics(c.members.get(c.leader)!)['pd_scheduling_knows_regions'] === 1)
     t.ok(ms <= 5_000, `${ms} ms`)
   }))

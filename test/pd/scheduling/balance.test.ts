@@ -1,6 +1,6 @@
 /** balance-leader and balance-region, in the model: PD is real, stores are numbers, time is simulated. */
 import t from 'tap'
-import { scheduleFigures } from '../../../src/pd/scheduling/schedule-views.js'
+import { scheduleMetrics } from '../../../src/pd/scheduling/schedule-views.js'
 import { evenly, spreadOf } from '../../../src/sim/pd-model/model.js'
 import { mib, minute, Model, rangeOf, regionsIn } from '../model-kit.js'
 import { rounds } from '../../long.js'
@@ -133,10 +133,10 @@ t.test('new leaders of PD with stores slow to report: what is not known moves no
     late.isMute = true
     model.run(15_000)
     t.match(model.must('GetScheduling', {}).unknown, /has not confirmed its regions/)
-    t.notOk('pd_store_leaders{store="1"}' in scheduleFigures(model.pd.leadership))
+    t.notOk('pd_store_leaders{store="1"}' in scheduleMetrics(model.pd.leadership))
     late.isMute = false
     model.run(12_000)
-    t.equal(scheduleFigures(model.pd.leadership)['pd_store_leaders{store="1"}'], 10)
+    t.equal(scheduleMetrics(model.pd.leadership)['pd_store_leaders{store="1"}'], 10)
   }
   t.equal(model.pd.leadership.placement.describe(), rules)
   t.same(model.groups.moves, [])

@@ -33,7 +33,7 @@ for (const stores of isLong ? [4, 6] : [6]) {
 
 t.test('each replica gets the role that the target has on its store; a learner that no rule asks for prevents the merge', async t => {
   const region = (id: number, start: string, end: string, voters: number[], learners: number[]): RegionRecord =>
-    RegionRecord.fromBeat(beat({
+    RegionRecord.fromHeartbeat(beat({
       id, start, end, peers: [...voters.map(store => peer(store + 10, store)), ...learners.map(store => peer(store + 10, store, 'learner'))],
     }))
   const [source, target] = [region(1, '', 'k', [1, 2, 3], [4, 5]), region(2, 'k', '', [1, 4, 6], [2, 7])]

@@ -30,7 +30,7 @@ function side(...regions: [number, number, number[]?][]): [Shape, ...Shape[]] {
     ({ id, start: edge(at), end: edge(at + 1), peers: on(...stores), mib })) as [Shape, ...Shape[]]
 }
 
-const recordOf = (shape: Shape): RegionRecord => RegionRecord.fromBeat(told(shape))
+const recordOf = (shape: Shape): RegionRecord => RegionRecord.fromHeartbeat(told(shape))
 
 class Model {
   readonly world = new World(1)
@@ -45,7 +45,7 @@ class Model {
     takeId: () => this.#id++, bounds: () => anySize, isPossible: () => true, isOverdue: () => false,
   })
 
-  tell(...regions: Shape[]): void { for (const region of regions) this.tree.putBeat(told(region)) }
+  tell(...regions: Shape[]): void { for (const region of regions) this.tree.putHeartbeat(told(region)) }
   patrol(afterMs = 1_000): string[] {
     this.world.runFor(afterMs)
     this.merger.patrol(this.world.nowMs)

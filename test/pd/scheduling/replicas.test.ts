@@ -3,7 +3,7 @@ import { peerId, storeId } from '../../../src/common/ids.js'
 import { damagedDownSeconds } from '../../../src/common/region.js'
 import type { PeerRef } from '../../../src/common/region.js'
 import { defaultPdConfig, checkPdConfig, memberIdOf, parseInitialCluster } from '../../../src/pd/config.js'
-import { newPeersOf, planOf, wishPlan } from '../../../src/pd/core/operator-steps.js'
+import { newPeersOf, planOf, manualPlan } from '../../../src/pd/core/operator-steps.js'
 import { Operators } from '../../../src/pd/core/operators.js'
 import { RegionRecord } from '../../../src/pd/core/region-record.js'
 import { checkReplicas, noCircumstances } from '../../../src/pd/core/replica-checker.js'
@@ -28,7 +28,7 @@ function step(peers: string, stores: [ReturnType<typeof storeId>, StoreView][],
   const refs: PeerRef[] = peers.split(' ').map(word => peer(parseInt(word) + 10, parseInt(word),
     word.endsWith('l') ? 'learner' : 'voter'))
   const by = (id: number): PeerRef => refs.find(ref => ref.storeId === id)!
-  const record = RegionRecord.fromBeat(beat({
+  const record = RegionRecord.fromHeartbeat(beat({
     peers: refs, leader: refs[0]!, pending: more.pending === undefined ? [] : [by(more.pending)],
     down: more.down === undefined ? [] : [{ peer: by(more.down[0]), downSeconds: more.down[1] }],
   }))
@@ -131,7 +131,7 @@ t.test('from any start the checker reaches three good replicas and never breaks 
     if (voters.filter(isHealthy).length * 2 <= voters.length) continue
     let steps = 0
     for (; steps < 40; steps++) {
-      const record: RegionRecord = RegionRecord.fromBeat(beat({ peers: voters, leader }))
+      const record: RegionRecord = RegionRecord.fromHeartbeat(beat({ peers: voters, leader }))
       const next = checkReplicas(record, new Map(stores), config, around)
       if (next.kind === 'none' || next.kind === 'splitRegion') break
       if (next.kind === 'addLearner') voters = [...voters, peer(next.storeId + 10, next.storeId, 'learner')]
@@ -168,7 +168,7 @@ t.test('liveness: up, disconnected after 20 s, down after 30 min of this leaders
 
 t.test('operators end as done, void or late, and manual ones go first', async t => {
   const operators = new Operators({ operatorTimeoutMs: 1_000, replicaScheduleLimit: 1 })
-  const record = (confVer: number, peers: PeerRef[]): RegionRecord => RegionRecord.fromBeat(beat({ confVer, peers }))
+  const record = (confVer: number, peers: PeerRef[]): RegionRecord => RegionRecord.fromHeartbeat(beat({ confVer, peers }))
   const { regionId } = record(1, [peer(1, 1)])
   const add = { kind: 'addLearner' as const, regionId, epoch: { confVer: 1, version: 1 }, peer: peer(9, 2, 'learner') }
   t.ok(operators.add(planOf(add), 'checker', 0))
@@ -194,12 +194,12 @@ t.test('an operator of several steps goes on by what the region reports, and eac
   const operators = new Operators({ operatorTimeoutMs: 1_000, replicaScheduleLimit: 1 })
   const [first, second, third] = [peer(1, 1), peer(2, 2), peer(3, 3)]
   const record = (confVer: number, peers: PeerRef[], more: Parameters<typeof beat>[0] = {}): RegionRecord =>
-    RegionRecord.fromBeat(beat({ confVer, peers, ...more }))
+    RegionRecord.fromHeartbeat(beat({ confVer, peers, ...more }))
   const { regionId } = record(1, [first])
   const epoch = { confVer: 4, version: 1 }
   const wish = { kind: 'changePeers' as const, regionId, epoch, peers: [peer(0, 4), { ...third, role: 'learner' as const }] }
   t.equal(newPeersOf(wish), 1)
-  const plan = wishPlan(wish, epoch, 40)
+  const plan = manualPlan(wish, epoch, 40)
   t.same(plan.steps.map(one => one.kind), ['addLearner', 'changePeers', 'removePeer'])
   const learner = peer(40, 4, 'learner')
   const at = (): string => `${operators.of(regionId)?.kind} ${operators.of(regionId)?.epoch.confVer}`
@@ -208,7 +208,7 @@ t.test('an operator of several steps goes on by what the region reports, and eac
   begin()
   t.equal(operators.observe(record(4, [first, second, third]), 10), undefined)
   t.equal(at(), 'addLearner 4')
-  t.ok(operators.add(wishPlan(wish, epoch, 50), 'manual', 10), 'who lost the answer asks again')
+  t.ok(operators.add(manualPlan(wish, epoch, 50), 'manual', 10), 'who lost the answer asks again')
   const catchingUp = record(5, [first, second, third, learner], { pending: [learner] })
   for (const nowMs of [900, 1_800, 2_700]) t.equal(operators.observe(catchingUp, nowMs), undefined, 'a learner may take its time')
   t.equal(at(), 'addLearner 4')

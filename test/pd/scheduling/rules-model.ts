@@ -29,7 +29,7 @@ export class RegionModel {
   get voters(): readonly PeerRef[] { return this.peers.filter(one => one.role === 'voter') }
   get alive(): number { return this.voters.filter(this.isAlive).length }
 
-  record(): RegionRecord { return RegionRecord.fromBeat(beat({ peers: this.peers, leader: this.leader, end: this.end })) }
+  record(): RegionRecord { return RegionRecord.fromHeartbeat(beat({ peers: this.peers, leader: this.leader, end: this.end })) }
 
   /** `2! 4 5l`: the one that leads, a voter, a learner */
   describe(): string {

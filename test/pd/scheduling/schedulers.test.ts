@@ -2,7 +2,7 @@
 import t from 'tap'
 import { regionId, storeId } from '../../../src/common/ids.js'
 import { ClusterState } from '../../../src/pd/core/cluster-state.js'
-import { scheduleFigures } from '../../../src/pd/scheduling/schedule-views.js'
+import { scheduleMetrics } from '../../../src/pd/scheduling/schedule-views.js'
 import { keyOf } from '../../../src/sim/pd-model/model-region.js'
 import type { ModelRegion } from '../../../src/sim/pd-model/model-region.js'
 import { evenly } from '../../../src/sim/pd-model/model.js'
@@ -29,7 +29,7 @@ t.test('an eviction outlives the leader of PD, and goes with its store', async t
   model.until('it is removed', () => model.isRemoved(store), minute)
   t.match(model.ask('ChangeScheduling', wish('remove', 'evict-leader-4')), { error: { reason: /there is no scheduler "evict-leader-4"/ } })
   t.match(model.ask('ChangeScheduling', wish('add', 'evict-leader-4')), { error: { reason: 'store 4 is a tombstone' } })
-  t.notMatch(Object.keys(scheduleFigures(model.pd.leadership)).join(), /4"/)
+  t.notMatch(Object.keys(scheduleMetrics(model.pd.leadership)).join(), /4"/)
 })
 
 t.test('an eviction goes before the preference for a zone; a new store there pushes no leader out of it', async t => {

@@ -5,7 +5,7 @@ import { peerId, regionId, storeId } from '../../../src/common/ids.js'
 import { Stage } from '../../../src/common/request-trace.js'
 import { ok } from '../../../src/common/result.js'
 import { defaultSlowLogSettings } from '../../../src/server/metrics/slow-log.js'
-import { VitalsRecorder } from '../../../src/server/metrics/store-vitals.js'
+import { LatencyRecorder } from '../../../src/server/metrics/latency-recorder.js'
 import type { RequestExtras } from '../../../src/wire/context.js'
 import type { RequestContext, Requests } from '../../../src/wire/messages.js'
 import { TestEnv, World } from '../../pd/kit.js'
@@ -15,9 +15,9 @@ const plain: RequestContext = { regionId: regionId(1), epoch: { confVer: 1, vers
 class Endpoint {
   readonly world = new World(1)
   readonly #env = new TestEnv(this.world, 'store')
-  readonly vitals = new VitalsRecorder(this.#env, () => storeId(1), defaultSlowLogSettings)
+  readonly latencies = new LatencyRecorder(this.#env, () => storeId(1), defaultSlowLogSettings)
   readonly answers: (() => void)[] = []
-  readonly #handler = this.vitals.timed('RawPut', (request, respond) => {
+  readonly #handler = this.latencies.timed('RawPut', (request, respond) => {
     (request as Requests['RawPut']).context.trace?.continueAs(Stage.propose)
     this.answers.push(() => { respond(ok({})) })
   })
@@ -33,13 +33,13 @@ class Endpoint {
 t.test('each has its own latency, and counts in the stages', async t => {
   const door = new Endpoint()
   t.equal(new Set([door.put(), door.put(), door.put()].map(({ trace }) => trace)).size, 1)
-  door.vitals.isOn = false
+  door.latencies.isOn = false
   t.equal(door.put().trace, undefined)
   for (const answer of door.answers) {
     door.world.runFor(40)
     answer()
   }
-  t.has(door.vitals.metrics(), {
+  t.has(door.latencies.metrics(), {
     'request_seconds_count{kind="RawPut"}': 3, 'request_seconds_sum{kind="RawPut"}': 0.24, 'request_stage_seconds_count{stage="propose"}': 3,
     slow_requests_total: 1,
   })

@@ -1,4 +1,4 @@
-import { pdFigures } from '../../../src/server/http/pd-pages.js'
+import { pdMetrics } from '../../../src/server/http/pd-pages.js'
 import type { Cluster } from '../../pd/cluster-kit.js'
 import { opsFile, testRules } from './promtool.js'
 
@@ -22,7 +22,7 @@ export class Scraper {
 
   #scrape(): void {
     const { members, stores, storeIds, figures, scheduler } = this.cluster
-    for (const [name, node] of members) this.#keep(`node="${name}"`, pdFigures(node))
+    for (const [name, node] of members) this.#keep(`node="${name}"`, pdMetrics(node))
     for (const name of stores.keys()) this.#keep(`node="${name}",store="${storeIds.get(name)}"`, figures.get(name)!())
     this.#scrapes++
     scheduler.after(intervalSeconds * 1_000, () => { this.#scrape() })

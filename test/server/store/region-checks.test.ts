@@ -6,7 +6,7 @@ import type { Row } from '../../../src/engine/api.js'
 import { BatchWriter } from '../../../src/engine/batch-writer.js'
 import { encodeLock, LockType, newLock } from '../../../src/mvcc/lock.js'
 import { storedValue } from '../../../src/rawkv/codec.js'
-import type { ReplicaVerdict } from '../../../src/wire/upkeep-messages.js'
+import type { ReplicaVerdict } from '../../../src/wire/maintenance-messages.js'
 import { engineKey, play, refusalOf } from '../../pd/cluster-kit.js'
 import type { Cluster } from '../../pd/cluster-kit.js'
 

@@ -8,7 +8,7 @@ import type { Result } from '../../../src/common/result.js'
 import { Cf, wholeValue } from '../../../src/engine/api.js'
 import { MemEngine } from '../../../src/engine/mem-engine.js'
 import { readFailure } from '../../../src/store/api.js'
-import type { Pin, PinWish, RegionView } from '../../../src/store/api.js'
+import type { Pin, PinRequest, RegionView } from '../../../src/store/api.js'
 import { storeLimits } from '../../../src/store/config.js'
 import { Pins } from '../../../src/store/read/pins.js'
 import { FakeEnv } from '../../rawkv/fake-store.js'
@@ -22,7 +22,7 @@ function viewOf(cluster: StoreCluster, machine: Machine, timeoutMs = 0): RegionV
   return view!
 }
 
-function pinned(view: RegionView, wish: PinWish = {}): Pin {
+function pinned(view: RegionView, wish: PinRequest = {}): Pin {
   const pin = view.pin(wish)
   if (!pin.ok) throw new Error(pin.error.kind)
   return pin.value
@@ -55,7 +55,7 @@ function oneLeader(): { readonly cluster: StoreCluster; readonly leader: Machine
 const gone = { message: /was released: StaleCommand/ }
 const region = { regionId: 1, startKey: emptyBytes, endKey: emptyBytes, epoch: { version: 1, confVer: 1 }, peers: [] } as unknown as RegionView['region']
 
-function bare(): { readonly env: FakeEnv; readonly pins: Pins; readonly take: (wish: PinWish) => Pin } {
+function bare(): { readonly env: FakeEnv; readonly pins: Pins; readonly take: (wish: PinRequest) => Pin } {
   const env = new FakeEnv()
   const pins = new Pins({ env, engine: new MemEngine({ defer: run => { env.defer(run) } }) })
   return { env, pins, take: wish => {

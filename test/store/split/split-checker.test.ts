@@ -107,7 +107,7 @@ t.test('with a merge size just below the split size, PD merges none of the parts
     cluster.world.runFor(at % 7 * 2)
   }
   cluster.world.runFor(10_000)
-  const regions = [...cluster.beats.values()].map(beat => RegionRecord.fromBeat(beat))
+  const regions = [...cluster.beats.values()].map(beat => RegionRecord.fromHeartbeat(beat))
   const bounds = { bytes: regionSplitBytes, keys: Infinity, rules: undefined }
   t.ok(regions.some(({ approximateBytes }) => approximateBytes < maxMergeRegionBytes), 'by that setting alone some would be')
   t.same(regions.filter(region => isSmall(region, { ...defaultPdConfig, maxMergeRegionBytes }, bounds)), [])

@@ -31,7 +31,7 @@ t.test('a long list comes in small pieces, whole although the leader dies on the
   const border = (id: number): string => id === 1_000 || id === 4_000 ? '' : String(id)
   const { tree } = cluster.members.get(cluster.leader)!.leadership!
   for (const id of ids) {
-    tree.putBeat({ ...beat({ id, start: border(id), end: border(id + 1), peers: [peer(id + 10_000, 1)] }), approximateKeys: id * 7 % 3_000 })
+    tree.putHeartbeat({ ...beat({ id, start: border(id), end: border(id + 1), peers: [peer(id + 10_000, 1)] }), approximateKeys: id * 7 % 3_000 })
   }
   await cluster.sleep(3_000)
   t.match((await http(cluster, 'GET regions/keys?limit=3')).json, { count: 3, regions: [2_999, 2_998, 2_997].map(keys => ({ approximate_keys: keys })) })

@@ -3,14 +3,14 @@ import type { RegionId, StoreId } from '../../common/ids.js'
 import { epochIsStale, haveMajority } from '../../common/region.js'
 import type { Region } from '../../common/region.js'
 import type { RegionRoute } from '../../wire/messages.js'
-import type { ReplicaReport } from '../../wire/upkeep-messages.js'
+import type { ReplicaReport } from '../../wire/maintenance-messages.js'
 import { allKeys, KeyCover } from './key-cover.js'
 import type { Span } from './key-cover.js'
 import { RegionTree } from './region-tree.js'
 
 export interface Survivor extends ReplicaReport { readonly storeId: StoreId }
 
-export interface SalvageSurvey {
+export interface RecoverySurvey {
   readonly failed: ReadonlySet<StoreId>
   /** The replicas on all stores that have not failed. */
   readonly survivors: readonly Survivor[]
@@ -26,16 +26,16 @@ export interface Loss extends Span {
   readonly isBehind: boolean
 }
 
-export interface SalvageStep {
+export interface RecoveryStep {
   readonly action: 'replay' | 'drop' | 'refound' | 'fill'
   readonly replica: Survivor | undefined
   /** Each becomes a region. */
   readonly losses: readonly Loss[]
 }
 
-export interface SalvagePlan {
+export interface RecoveryPlan {
   /** The steps that can run now, in any order. */
-  readonly steps: readonly SalvageStep[]
+  readonly steps: readonly RecoveryStep[]
   /** The expected overall result, as far as it is known before logs are replayed. */
   readonly losses: readonly Loss[]
   /** Regions that still have a quorum but no leader. They are left to elect one. */
@@ -55,7 +55,7 @@ const byLog = (left: Survivor, right: Survivor): number => Number(left.isDamaged
   || right.lastTerm - left.lastTerm || right.lastIndex - left.lastIndex || left.storeId - right.storeId
 
 /** Plans the next steps of unsafe recovery from the current state alone. The caller repeats it until `isDone`. */
-export function planSalvage(survey: SalvageSurvey): SalvagePlan {
+export function planRecovery(survey: RecoverySurvey): RecoveryPlan {
   const { survivors, routes, failed } = survey
   const lost = lostRegions(survey)
   const isLost = ({ region }: { readonly region: Region }): boolean => lost.has(region.regionId)
@@ -67,7 +67,7 @@ export function planSalvage(survey: SalvageSurvey): SalvagePlan {
   const sources = remains.filter(isNeeded).sort(byLog)
   const best = new Set(new Map(sources.toReversed().map(one => [one.region.regionId, one])).values())
   const { refounds, losses, holes } = shareOut(sources, waiting, served, routes)
-  const step = (action: SalvageStep['action']) => (replica: Survivor): SalvageStep => ({ action, replica, losses: [] })
+  const step = (action: RecoveryStep['action']) => (replica: Survivor): RecoveryStep => ({ action, replica, losses: [] })
   // Replays come first, because they may split and merge regions. Holes are filled last, when it is certain that they are holes.
   const replays = [...best].filter(one => one.hasTail).map(step('replay'))
   const steps = replays.length > 0 ? replays : [
@@ -84,7 +84,7 @@ export function planSalvage(survey: SalvageSurvey): SalvagePlan {
 }
 
 /** The regions without a majority in their newest known membership, and those frozen for a merge into such a region. */
-function lostRegions({ failed, survivors, routes }: SalvageSurvey): ReadonlySet<RegionId> {
+function lostRegions({ failed, survivors, routes }: RecoverySurvey): ReadonlySet<RegionId> {
   const newest = new Map<RegionId, Survivor>()
   const isNewer = ({ regionId, epoch }: Region): boolean => !newest.has(regionId) || epochIsStale(newest.get(regionId)!.region.epoch, epoch)
   for (const one of survivors) if (hasRows(one) && isNewer(one.region)) newest.set(one.region.regionId, one)
@@ -106,12 +106,12 @@ const isAwaited = ({ mergesInto, storeId }: Survivor, survivors: readonly Surviv
  * @param sources  sorted with the best log first
  */
 function shareOut(sources: readonly Survivor[], waiting: readonly Region[], served: KeyCover, routes: readonly RegionRoute[]):
-{ readonly refounds: readonly SalvageStep[]; readonly losses: readonly Loss[]; readonly holes: readonly Loss[] } {
+{ readonly refounds: readonly RecoveryStep[]; readonly losses: readonly Loss[]; readonly holes: readonly Loss[] } {
   const known = new RegionTree()
   for (const { region } of routes) known.putRegion(region, peerId(0))
   const claims = [...waiting.map(region => ({ region, source: undefined })), ...sources.map(source => ({ region: source.region, source }))]
   const claimed = new KeyCover()
-  const refounds: SalvageStep[] = []
+  const refounds: RecoveryStep[] = []
   const losses: Loss[] = []
   for (const { region, source } of claims.sort((left, right) => right.region.epoch.version - left.region.epoch.version)) {
     const open = served.gapsIn(region)

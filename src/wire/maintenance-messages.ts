@@ -23,7 +23,7 @@ export interface ReplicaReport {
   readonly mergesInto: RegionId | 0
 }
 
-export interface UpkeepRequests {
+export interface MaintenanceRequests {
   SurveyReplicas: { readonly afterRegionId: RegionId | 0 }
   /** action: replay, drop, refound or fill */
   Salvage: {
@@ -36,7 +36,7 @@ export interface UpkeepRequests {
   GetDigest: { readonly regionId: RegionId; readonly index: LogIndex }
 }
 
-export interface UpkeepResponses {
+export interface MaintenanceResponses {
   SurveyReplicas: { readonly storeId: StoreId; readonly replicas: readonly ReplicaReport[] }
   Salvage: { readonly regions: readonly Region[] }
   CheckRegion: { readonly region: Region; readonly index: LogIndex; readonly replicas: readonly ReplicaVerdict[] }

@@ -37,7 +37,7 @@ function countOf(peers: StoreShared['peers'], isCounted: (peer: Peer) => boolean
 }
 
 /** The store's counters and gauges for /metrics. */
-export function storeFigures(parts: CountedParts): Readonly<Record<string, number>> {
+export function storeMetrics(parts: CountedParts): Readonly<Record<string, number>> {
   const { shared, pump, lifecycle, quarantine, sweeper, versions, disk, sender, receiver, pressure } = parts
   const { counters, peers, engine, log, applier, ledger } = shared
   const stats = engine.stats()
@@ -57,7 +57,7 @@ export function storeFigures(parts: CountedParts): Readonly<Record<string, numbe
     snapshots_delegated_total: counters.snapshotsDelegated, snapshots_delegation_failed_total: counters.snapshotFallbacks,
     snapshots_received_total: counters.snapshotsReceived, snapshots_failed_total: counters.snapshotsFailed,
     store_entries_applied_total: applier.entriesApplied, store_regions: peers.size, store_leaders: countOf(peers, peer => peer.isLeader),
-    store_regions_salvaged_total: counters.salvaged,
+    store_regions_salvaged_total: counters.unsafeRecoveries,
     store_regions_asleep: countOf(peers, peer => peer.isAsleep),
     store_writes_pending: ledger.count, store_write_bytes_pending: ledger.bytes,
     store_apply_bytes_pending: pump.pendingBytes, raft_log_disk_bytes: space.diskBytes,
@@ -70,7 +70,7 @@ export function storeFigures(parts: CountedParts): Readonly<Record<string, numbe
     store_disk_hung_seconds: counters.diskHungMs / 1_000,
     store_disk_available_bytes: disk.space.availableBytes, store_disk_capacity_bytes: disk.space.capacityBytes,
     store_written_bytes_total: shared.traffic.totals.writtenBytes, store_read_bytes_total: shared.traffic.totals.readBytes,
-    ...shared.snapshotTimes.figures('snapshot_send_seconds'),
+    ...shared.snapshotTimes.metrics('snapshot_send_seconds'),
     'memory_budget_bytes{of="store_write_bytes_pending"}': shared.config.writesPendingBytesMax,
     'memory_budget_bytes{of="store_apply_bytes_pending"}': shared.config.applyPendingBytesMax,
     'memory_budget_bytes{of="engine_memtable_bytes"}': shared.config.memtableBytesMax,

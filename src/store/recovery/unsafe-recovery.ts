@@ -13,11 +13,11 @@ import { message } from '../../raft/message.js'
 import { EntryType, MessageType } from '../../raft/types.js'
 import type { RpcHandler } from '../../transport/api.js'
 import type { Requests, RpcResult } from '../../wire/messages.js'
-import type { ReplicaReport } from '../../wire/upkeep-messages.js'
+import type { ReplicaReport } from '../../wire/maintenance-messages.js'
 import { deleteRecords, initialApplied, visibleState, writeNewRegion } from '../apply/applier.js'
 import type { Applier } from '../apply/applier.js'
 import { storeLimits } from '../config.js'
-import { peerInfo } from '../figures.js'
+import { peerInfo } from '../metrics.js'
 import type { Lifecycle } from '../membership/lifecycle.js'
 import { Peer } from '../peer/peer.js'
 import type { PeerContext } from '../peer/peer.js'
@@ -27,7 +27,7 @@ import type { SnapshotInstaller } from '../snapshot/snapshot-installer.js'
 import { encodeLogRecord } from '../apply/state-records.js'
 import type { Turn } from '../turn.js'
 
-interface SalvagePorts {
+interface UnsafeRecoveryPorts {
   readonly shared: StoreShared
   readonly turn: Turn
   readonly lifecycle: Lifecycle
@@ -43,14 +43,14 @@ const reportsPerAnswer = 2_048
 const busy = (reason: string): ServerError => ({ kind: 'ServerIsBusy', reason, backoffMs: 200 })
 
 /** A store's part of unsafe recovery (docs/design/recovery.md): reports its replicas, and runs single steps on leaderless ones. */
-export class Salvage {
-  readonly #ports: SalvagePorts
+export class UnsafeRecovery {
+  readonly #ports: UnsafeRecoveryPorts
   readonly #shared: StoreShared
   /** Each replayed peer's last log index at the time of the replay. */
   readonly #replayed = new WeakMap<Peer, LogIndex>()
   #founding = 0
 
-  constructor(ports: SalvagePorts) {
+  constructor(ports: UnsafeRecoveryPorts) {
     this.#ports = ports
     this.#shared = ports.shared
   }
@@ -178,7 +178,7 @@ export class Salvage {
       })
     }
     const serve = after('salvage.flushed', () => {
-      if (old !== undefined) lifecycle.bury({ regionId: old.regionId, peerId: old.peerId, region: undefined })
+      if (old !== undefined) lifecycle.tombstone({ regionId: old.regionId, peerId: old.peerId, region: undefined })
       for (const region of regions) this.#bear(region)
       this.#founding--
       done(ok({ regions }))
@@ -211,7 +211,7 @@ export class Salvage {
     const peer = new Peer(context, { regionId: region.regionId, self, state, hardState, guardVotes: false })
     born(peer)
     shared.adopt(peer)
-    shared.counters.salvaged++
+    shared.counters.unsafeRecoveries++
     peer.node.campaign()
     turn.markDirty(peer)
   }

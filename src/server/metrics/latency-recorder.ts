@@ -1,6 +1,6 @@
 import { emptyBytes } from '../../common/bytes.js'
 import type { Clock, Env } from '../../common/env.js'
-import { mergeFigures } from '../../common/figures.js'
+import { mergeMetrics } from '../../common/merge-metrics.js'
 import { Histogram } from '../../common/histogram.js'
 import type { StoreId } from '../../common/ids.js'
 import { stageNames } from '../../common/request-trace.js'
@@ -9,8 +9,8 @@ import { ok } from '../../common/result.js'
 import type { DiskTimes } from '../../store/api.js'
 import type { RpcHandler, RpcHandlerContext } from '../../transport/api.js'
 import type { RequestContext, Requests, RpcName, RpcResult } from '../../wire/messages.js'
-import { isDataRequest, slowRequestsMax, worstOf } from '../../wire/vitals-messages.js'
-import type { StoreVitals } from '../../wire/vitals-messages.js'
+import { isDataRequest, slowRequestsMax, worstOf } from '../../wire/latency-messages.js'
+import type { StoreVitals } from '../../wire/latency-messages.js'
 import { firstKeyOf } from './first-key.js'
 import { RequestGroup } from './request-group.js'
 import { keyErrorOf, RequestTimings } from './request-timings.js'
@@ -21,7 +21,7 @@ import type { SlowLogSettings } from './slow-log.js'
 const lineMsMin = { requests: 1_000, appends: 10_000 }
 
 /** Times a store's requests. Reads and writes carry a trace in their context, which each module that they pass through updates. */
-export class VitalsRecorder implements DiskTimes {
+export class LatencyRecorder implements DiskTimes {
   readonly #clock: Clock
   readonly #storeId: () => StoreId
   readonly #startedAtMs: number
@@ -118,10 +118,10 @@ export class VitalsRecorder implements DiskTimes {
   }
 
   metrics(): Record<string, number> {
-    return mergeFigures([
+    return mergeMetrics([
       this.#timings.metrics(), { slow_requests_total: this.#slow.count },
-      this.#syncs.figures('raft_log_sync_seconds'), this.#engineWrites.figures('engine_write_seconds'),
-      ...stageNames.map((name, at) => this.#stages[at]!.figures('request_stage_seconds', `stage="${name}"`)),
+      this.#syncs.metrics('raft_log_sync_seconds'), this.#engineWrites.metrics('engine_write_seconds'),
+      ...stageNames.map((name, at) => this.#stages[at]!.metrics('request_stage_seconds', `stage="${name}"`)),
     ])
   }
 }

@@ -21,7 +21,7 @@ function progressText({ state, progress }: StoreStatus): string {
 }
 
 /** Adds `progress`, `remove` and `limit` under `ctl store`. */
-export function addStoreLife(store: Command): void {
+export function addStoreLifecycle(store: Command): void {
   store.command('progress').description('show each store\'s state (preparing, serving, removing, removed), progress and '
     + 'remaining time').action(showProgress)
   store.command('remove').description('drain a store like "offline", but fail if the other stores cannot take its replicas')

@@ -1,6 +1,6 @@
 // What PD hears of regions: each change at once, and of those in which nothing happens a digest.
 import t from 'tap'
-import { retoldPerReport } from '../../../src/store/heartbeat/region-beats.js'
+import { retoldPerReport } from '../../../src/store/heartbeat/region-heartbeats.js'
 import { StoreCluster } from '../kit.js'
 
 const intervalMs = 1_000

@@ -18,7 +18,7 @@ const sizeShare = 8
 /** Regions that are resent to a new PD leader with each report, even if the digest matches. */
 export const retoldPerReport = 64
 
-interface BeatEvents {
+interface HeartbeatEvents {
   /** The bytes sent so far of a snapshot to this peer. */
   snapshotBytesTo(peer: Peer, to: PeerRef): number
   /** Called for each operator in PD's response. */
@@ -26,7 +26,7 @@ interface BeatEvents {
 }
 
 /** The last heartbeat sent for a region, and the visible index at that time. */
-interface Told {
+interface Reported {
   readonly beat: RegionBeat
   readonly visibleIndex: LogIndex
   readonly atMs: number
@@ -38,19 +38,19 @@ interface Told {
  * Sends heartbeats for the regions that this store leads: at once for those that change, and periodically a digest of all. Idle
  * regions send nothing as long as PD confirms the digest. If it does not, all regions are sent.
  */
-export class RegionBeats {
+export class RegionHeartbeats {
   readonly #shared: StoreShared
-  readonly #events: BeatEvents
+  readonly #events: HeartbeatEvents
   readonly #due = new Set<Peer>()
-  readonly #told = new WeakMap<Peer, Told>()
+  readonly #reported = new WeakMap<Peer, Reported>()
   #lap: Iterator<Peer, undefined> | undefined
-  #isBeatScheduled = false
+  #isSendScheduled = false
   #isReportDue = false
   #hasReported = false
   /** The regions still to be resent to a new PD leader. The most recently reported are last, and are sent first. */
-  #toRetell: Peer[] = []
+  #toResend: Peer[] = []
 
-  constructor(shared: StoreShared, events: BeatEvents) {
+  constructor(shared: StoreShared, events: HeartbeatEvents) {
     this.#shared = shared
     this.#events = events
   }
@@ -59,8 +59,8 @@ export class RegionBeats {
   changed(peer: Peer): void {
     if (!peer.isLeader) return
     this.#due.add(peer)
-    if (this.#isBeatScheduled) return
-    this.#isBeatScheduled = true
+    if (this.#isSendScheduled) return
+    this.#isSendScheduled = true
     this.#shared.env.defer(() => { this.#shared.guarded(this.#beat) })
   }
 
@@ -68,7 +68,7 @@ export class RegionBeats {
   report(): void {
     this.#measureSome()
     const now = this.#shared.env.clock.monotonicMs()
-    for (const peer of this.#shared.peers.values()) if (peer.isLeader && this.#newsless(peer, now) === undefined) this.#due.add(peer)
+    for (const peer of this.#shared.peers.values()) if (peer.isLeader && this.#ifUnchanged(peer, now) === undefined) this.#due.add(peer)
     this.#hasReported = true
     this.#retellSome()
   }
@@ -78,18 +78,19 @@ export class RegionBeats {
    * heartbeats are sent at once, then the digest. The rest follow gradually, for the fields that the digest does not cover. If
    * all stores resent everything at once, a large cluster would overload PD.
    */
-  retell(): void {
+  resend(): void {
     // A digest claims to cover all of the store's leaders, which a store that has just started does not know yet.
     if (!this.#hasReported) return this.#tellAll()
-    const toldAtMs = (peer: Peer): number => this.#told.get(peer)?.atMs ?? 0
-    this.#toRetell = [...this.#shared.peers.values()].filter(peer => peer.isLeader).sort((left, right) => toldAtMs(left) - toldAtMs(right))
+    const reportedAtMs = (peer: Peer): number => this.#reported.get(peer)?.atMs ?? 0
+    this.#toResend = [...this.#shared.peers.values()].filter(peer => peer.isLeader)
+      .sort((left, right) => reportedAtMs(left) - reportedAtMs(right))
     this.#retellSome()
   }
 
   #retellSome(): void {
-    for (const peer of this.#toRetell.splice(-retoldPerReport)) this.#due.add(peer)
+    for (const peer of this.#toResend.splice(-retoldPerReport)) this.#due.add(peer)
     this.#isReportDue = true
-    if (!this.#isBeatScheduled) this.#beat()
+    if (!this.#isSendScheduled) this.#beat()
   }
 
   /** Measures the next few regions again, because compactions change the size of regions that get no writes. */
@@ -103,38 +104,38 @@ export class RegionBeats {
         this.#lap = undefined
         return
       }
-      const told = peer.isLeader ? this.#told.get(peer) : undefined
-      if (told === undefined || told.measuredAt === diskBytes || told.visibleIndex !== peer.state?.visibleIndex) continue
+      const reported = peer.isLeader ? this.#reported.get(peer) : undefined
+      if (reported === undefined || reported.measuredAt === diskBytes || reported.visibleIndex !== peer.state?.visibleIndex) continue
       left--
-      const { region, approximateBytes } = told.beat
-      told.measuredAt = Math.abs(bytesOf(engine, region) - approximateBytes) * sizeShare > approximateBytes ? 'resized' : diskBytes
+      const { region, approximateBytes } = reported.beat
+      reported.measuredAt = Math.abs(bytesOf(engine, region) - approximateBytes) * sizeShare > approximateBytes ? 'resized' : diskBytes
     }
   }
 
   /** Sends a heartbeat for every region, because PD may know none. Unchanged regions repeat their last heartbeat. */
   #tellAll(): void {
-    this.#toRetell = []
+    this.#toResend = []
     for (const peer of this.#shared.peers.values()) if (peer.isLeader) this.#due.add(peer)
-    if (!this.#isBeatScheduled) this.#beat()
+    if (!this.#isSendScheduled) this.#beat()
   }
 
   /** @returns the region's last heartbeat if it is still up to date */
-  #newsless(peer: Peer, now: number): RegionBeat | undefined {
-    const told = this.#told.get(peer)
-    if (told === undefined || told.measuredAt === 'resized' || told.visibleIndex !== peer.state?.visibleIndex) return undefined
-    const { region, term, downPeers, pendingPeers, unknownOperator } = told.beat
+  #ifUnchanged(peer: Peer, now: number): RegionBeat | undefined {
+    const reported = this.#reported.get(peer)
+    if (reported === undefined || reported.measuredAt === 'resized' || reported.visibleIndex !== peer.state?.visibleIndex) return undefined
+    const { region, term, downPeers, pendingPeers, unknownOperator } = reported.beat
     if (region !== peer.region || term !== peer.node.term) return undefined
     // PD tracks the progress of down, pending and non-voting peers.
     const isWatched = downPeers.length > 0 || pendingPeers.length > 0 || region.peers.some(one => one.role !== 'voter')
     const isBusy = (peer.load?.perSecond ?? 0) > this.#shared.config.splitRequestsMin / busyShare
-    return isWatched || isBusy || unknownOperator || peer.hasUnknownWish || hasDownPeers(peer, now) ? undefined : told.beat
+    return isWatched || isBusy || unknownOperator || peer.hasUnknownOperator || hasDownPeers(peer, now) ? undefined : reported.beat
   }
 
   readonly #led = (): LedSummary => {
     let count = 0
     let digest = 0
     for (const peer of this.#shared.peers.values()) {
-      const beat = this.#told.get(peer)?.beat
+      const beat = this.#reported.get(peer)?.beat
       if (beat === undefined || !peer.isLeader || beat.term !== peer.node.term) continue
       count++
       digest ^= markOf(beat.region.regionId, beat.region.epoch, beat.leader.peerId, beat.term)
@@ -147,14 +148,14 @@ export class RegionBeats {
     const beats: RegionBeat[] = []
     let looked = 0
     for (const peer of this.#due) {
-      if (looked++ === storeLimits.beatsPerTurn) break
+      if (looked++ === storeLimits.heartbeatsPerTurn) break
       this.#due.delete(peer)
-      const beat = this.#beatOf(peer)
+      const beat = this.#heartbeatOf(peer)
       if (beat !== undefined) beats.push(beat)
     }
-    this.#isBeatScheduled = this.#due.size > 0
-    if (this.#isBeatScheduled) this.#shared.later(1, this.#beat)
-    const isReport = this.#isReportDue && !this.#isBeatScheduled
+    this.#isSendScheduled = this.#due.size > 0
+    if (this.#isSendScheduled) this.#shared.later(1, this.#beat)
+    const isReport = this.#isReportDue && !this.#isSendScheduled
     if (isReport) this.#isReportDue = false
     if (beats.length === 0 && !isReport) return
     this.#shared.deps.pd.regionHeartbeat(beats, (operators, isKnown) => {
@@ -165,25 +166,25 @@ export class RegionBeats {
     }, isReport ? this.#led : undefined)
   }
 
-  #beatOf(peer: Peer): RegionBeat | undefined {
+  #heartbeatOf(peer: Peer): RegionBeat | undefined {
     const { region, state } = peer
     // A leader that has not applied an entry of its own term may report an outdated region.
     if (peer.isRemoved || !peer.isLeader || region === undefined || state?.visibleTerm !== peer.node.term) return undefined
     const now = this.#shared.env.clock.monotonicMs()
-    const known = this.#newsless(peer, now)
+    const known = this.#ifUnchanged(peer, now)
     if (known !== undefined) return known
     const pendingPeers = pendingPeersOf(peer)
     peer.hasPendingReplicas = pendingPeers.length > 0
     this.#shared.timetable.plan(peer)
-    const unknownOperator = peer.hasUnknownWish
-    peer.hasUnknownWish = false
+    const unknownOperator = peer.hasUnknownOperator
+    peer.hasUnknownOperator = false
     const size = sizeOf(this.#shared.engine, region)
     const beat: RegionBeat = {
       region, leader: peer.self, term: peer.node.term, downPeers: downPeersOf(peer, now), pendingPeers,
       approximateBytes: size.bytes, approximateKeys: size.keys,
       pendingProgress: this.#progressOf(peer, pendingPeers), unknownOperator, requestsPerSecond: peer.load?.perSecond ?? 0,
     }
-    this.#told.set(peer, { beat, visibleIndex: state.visibleIndex, atMs: now, measuredAt: 0 })
+    this.#reported.set(peer, { beat, visibleIndex: state.visibleIndex, atMs: now, measuredAt: 0 })
     return beat
   }
 
