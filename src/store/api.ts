@@ -363,6 +363,8 @@ export interface StoreDependencies {
     readonly availableBytes: number
     readonly heldBackBytes?: number
     readonly raftLog?: { readonly capacityBytes: number; readonly availableBytes: number }
+    /** This store's part of a disk that several stores use. It is reported instead of the whole. */
+    readonly share?: { readonly capacityBytes: number; readonly availableBytes: number }
   }
   /** Returns why a key is not a valid region boundary. Default: every key is valid. */
   readonly boundaryMistake?: (key: Uint8Array) => string | undefined

@@ -1,5 +1,6 @@
 import type { PeerId } from '../common/ids.js'
 import { keepsVote } from '../common/region.js'
+import type { PeerRef } from '../common/region.js'
 import type { StoreStats } from '../wire/messages.js'
 import { storeLimits } from './config.js'
 import type { Peer } from './peer/peer.js'
@@ -40,13 +41,17 @@ export function leave(shared: StoreShared, timeoutMs: number, { sentElsewhere, h
   const since = { quietMs: env.clock.monotonicMs(), idleMs: undefined as number | undefined, elsewhere: sentElsewhere() }
   // A target that is also stopping transfers leadership straight back. Try each only a few times, then give up on the region.
   const asked = new Map<Peer, PeerId[]>()
+  // The other stores of this node are stopping too, even if they have not reported it yet.
+  const { topology, storeId: ownId } = shared.deps
+  const isOnOwnNode = ({ storeId }: PeerRef): boolean => storeId === ownId || topology?.stopsWith(ownId, storeId) === true
   const isRefused = (peer: Peer): boolean => {
     const ids = asked.get(peer) ?? []
-    return ids.length >= storeLimits.heirTriesMax * ((peer.region?.peers.filter(keepsVote).length ?? 0) - 1)
+    return ids.length >= storeLimits.heirTriesMax * (peer.region?.peers.filter(one => keepsVote(one) && !isOnOwnNode(one)).length ?? 0)
   }
   const bequeath = (peer: Peer): void => {
     const ids = asked.get(peer) ?? []
     const spent = new Set(ids.filter(id => ids.filter(other => other === id).length >= storeLimits.heirTriesMax))
+    for (const one of peer.region?.peers ?? []) if (isOnOwnNode(one)) spent.add(one.peerId)
     const heir = handOver(peer, spent)
     if (heir !== undefined) asked.set(peer, [...ids, heir])
   }

@@ -68,7 +68,7 @@ export function storeMetrics(parts: CountedParts): Readonly<Record<string, numbe
     ...shared.pins.metrics(),
     ...callMetrics(stats.calls),
     store_disk_hung_seconds: counters.diskHungMs / 1_000,
-    store_disk_available_bytes: disk.space.availableBytes, store_disk_capacity_bytes: disk.space.capacityBytes,
+    store_disk_available_bytes: disk.reported.availableBytes, store_disk_capacity_bytes: disk.reported.capacityBytes,
     store_written_bytes_total: shared.traffic.totals.writtenBytes, store_read_bytes_total: shared.traffic.totals.readBytes,
     ...shared.snapshotTimes.metrics('snapshot_send_seconds'),
     'memory_budget_bytes{of="store_write_bytes_pending"}': shared.config.writesPendingBytesMax,
@@ -88,9 +88,9 @@ export function storeStats(
 ): StoreStats {
   const { peers, engine, log, deps, env, config } = shared
   return {
-    storeId: deps.storeId, ...disk.space, usedBytes: engine.stats().diskBytes + log.space.diskBytes, regionCount: peers.size,
+    storeId: deps.storeId, ...disk.reported, usedBytes: engine.stats().diskBytes + log.space.diskBytes, regionCount: peers.size,
     leaderCount: countOf(peers, peer => peer.isLeader), isBusy: now.isBusy, isDiskFull: disk.isFull,
-    snapshotsReceiving: now.receiving, snapshotsSending: now.sending, reserveBytes: config.reserveDiskBytes, wallMs: env.clock.wallMs(),
+    snapshotsReceiving: now.receiving, snapshotsSending: now.sending, wallMs: env.clock.wallMs(),
     regionHeartbeatMs: config.regionHeartbeatMs, regionSplitBytes: config.regionSplitBytes, regionSplitKeys: config.regionSplitKeys,
     resolvedTs: tsZero, heldBy: undefined, load: storeLoad(shared), unstableStoreIds: shared.neighbours.unstable,
   }

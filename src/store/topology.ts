@@ -9,6 +9,10 @@ export interface Topology {
   pathTo(storeId: StoreId): { readonly rttMs: number; readonly receivedBytes: number; readonly connections: number }
   /** Whether PD keeps leaders off the store. */
   isBarred(storeId: StoreId): boolean
+  /** Whether two different stores are on one node, and so fail together. */
+  isSameNode(left: StoreId, right: StoreId): boolean
+  /** Whether one `karst node` runs both stores, and so stops them together. */
+  stopsWith(left: StoreId, right: StoreId): boolean
   /** How badly each of a region's stores fits the placement rules as its leader; undefined if the rules do not care. */
   leaderMisfits(startKey: Uint8Array, peers: readonly PeerRef[]): ReadonlyMap<StoreId, number> | undefined
 }

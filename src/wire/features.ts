@@ -45,6 +45,8 @@ export const features = {
   leaderPriority: 1n << 21n,
   /** A replica sends a Raft snapshot on behalf of its leader, and stores accept it. */
   delegatedSnapshots: 1n << 22n,
+  /** PD stores that the cluster has had three nodes, and then keeps the voters of a region on different nodes. */
+  nodes: 1n << 23n,
 } as const satisfies Readonly<Record<string, bigint>>
 export type Feature = keyof typeof features
 

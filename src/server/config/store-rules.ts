@@ -1,3 +1,4 @@
+import { isNodeId } from '../../common/nodes.js'
 import { isAnyHost } from '../network/advertise.js'
 import { reachableRule } from './advertised-addresses.js'
 import type { Rule } from './fields.js'
@@ -24,6 +25,11 @@ export const storeRules: readonly Rule[] = [
   },
   {
     keys: ['server.addr'], check: values => values.text('server.addr') === '' ? 'server.addr must not be empty' : undefined,
+  },
+  {
+    keys: ['server.node-id'],
+    check: values => values.text('server.node-id') === '' || isNodeId(values.text('server.node-id')) ? undefined
+      : 'server.node-id must be 1 to 64 letters, digits or _ . -',
   },
   {
     keys: ['storage.data-dir'],

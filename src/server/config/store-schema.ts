@@ -65,6 +65,10 @@ const serverFields: readonly Field[] = [
     doc: 'Location labels, such as zone=a,host=b. PD spreads the replicas of a region over the labels in replication.location-labels.',
   },
   {
+    key: 'server.node-id', kind: 'text', default: '', flag: 'node-id',
+    doc: 'Id of the node that runs this store, which karst node sets. PD treats the stores of a node as one failure domain. Empty: none.',
+  },
+  {
     key: 'server.graceful-shutdown-timeout', kind: 'duration', default: 20 * second, min: 0, max: 10 * minute,
     doc: 'How long a stopping store waits for its leaders to move to other stores. 0: no wait.',
   },
@@ -364,6 +368,8 @@ export interface StoreSettings {
     readonly initialView: KeyView | undefined
   }
   readonly labels: Readonly<Record<string, string>>
+  /** '': the store does not belong to a `karst node`. */
+  readonly nodeId: string
   /** undefined: version 2. */
   readonly bareApi: BareApi | undefined
   readonly pdAddresses: readonly string[]
@@ -397,7 +403,7 @@ export function storeSettings(values: ConfigValues): StoreSettings {
   return {
     address: values.text('server.addr'), advertiseAddress: values.text('server.advertise-addr'),
     statusAddress: values.text('server.status-addr'), advertiseStatusAddress: values.text('server.advertise-status-addr'),
-    grpcAddress: values.text('server.grpc-addr'), labels: values.labels('server.labels'),
+    grpcAddress: values.text('server.grpc-addr'), labels: values.labels('server.labels'), nodeId: values.text('server.node-id'),
     bareApi: values.number('storage.api-version') === 2 ? undefined : values.boolean('storage.enable-ttl') ? '1ttl' : '1',
     standardGrpc: standardGrpcSettings(values), pdAddresses: values.list('pd.endpoints'),
     registerAfter: values.number('pd.register-after'), serveAfter: values.number('pd.serve-after'),

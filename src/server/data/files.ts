@@ -54,6 +54,8 @@ export interface DiskSpace {
   readonly heldBackBytes?: number
   /** The Raft log's volume, if it has one of its own. */
   readonly raftLog?: DiskSpace
+  /** This store's part of a disk that several stores use. */
+  readonly share?: Pick<DiskSpace, 'capacityBytes' | 'availableBytes'>
 }
 
 /** The device that holds a path, following links. undefined: the path does not exist or cannot be read. */
@@ -63,6 +65,20 @@ export function deviceOf(path: string): number | undefined {
   } catch (error) {
     ignore(error, 'opening the path reports what is wrong with it')
     return undefined
+  }
+}
+
+/**
+ * A name for the file system of a path. All processes of a machine get the same one until it reboots, also in different containers.
+ * @param machine  stands for the machine if the kernel's boot id cannot be read
+ */
+export function diskIdOf(path: string, machine: string): string {
+  const device = deviceOf(path) ?? 0
+  try {
+    return `${readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').trim()}.${device}`
+  } catch (error) {
+    ignore(error, 'only Linux has a boot id')
+    return `${machine}.${device}`
   }
 }
 

@@ -8,7 +8,7 @@ import { versionRules } from '../../mvcc/gc.js'
 import type { Checksum } from '../../store/api.js'
 import type { OnlineFile } from '../config/online.js'
 import { cacheBytesOf } from '../store/cache-size.js'
-import { withinCapacity } from '../store/capacity.js'
+import { withinCapacity, withShare } from '../store/capacity.js'
 import { Closers } from '../process/closers.js'
 import { claimFolder, folderNames } from './data-folder.js'
 import type { FolderKind } from './data-folder.js'
@@ -32,8 +32,8 @@ export interface StoreStorage extends LogStorage {
   readonly checksum?: Checksum
   /** Without a folder: where online settings are saved. */
   readonly onlineFile?: OnlineFile
-  /** undefined if there is no disk to measure. */
-  readonly diskSpace: (() => DiskSpace) | undefined
+  /** undefined if there is no disk to measure. `stores` is the number of stores that use the disk; default: 1. */
+  readonly diskSpace: ((stores?: number) => DiskSpace) | undefined
 }
 
 export interface LogSizes {
@@ -96,7 +96,11 @@ export async function openStoreOnDisk(path: string, sizes: StoreSizes, onDiskErr
     })
     return {
       engine, raftLog, folder, checksum: fastCrc32c,
-      diskSpace: () => withinCapacity(space(), sizes.capacityBytes ?? 0, () => engine.stats().diskBytes + raftLog.space.diskBytes),
+      diskSpace: (stores = 1) => {
+        const disk = space()
+        const own = withinCapacity(disk, sizes.capacityBytes ?? 0, () => engine.stats().diskBytes + raftLog.space.diskBytes)
+        return withShare(own, disk, stores)
+      },
       close: async () => {
         await engine.close()
         await close()

@@ -1,6 +1,9 @@
+import { join } from 'node:path'
 import { ignore } from '../../common/assert.js'
 import type { Env } from '../../common/env.js'
 import type { RegionId, StoreId } from '../../common/ids.js'
+import type { Labels } from '../../common/labels.js'
+import { diskLabel, nodeLabel } from '../../common/nodes.js'
 import { queryHandler } from '../../coprocessor/query/handler.js'
 import { CoprocessorService } from '../../coprocessor/service.js'
 import type { StoreApi } from '../../store/api.js'
@@ -29,6 +32,7 @@ import { checkOpenFiles, connectionLimits, openFilesMax } from '../process/open-
 import { StartupError } from '../process/startup-error.js'
 import { StatusServer } from '../http/status-http.js'
 import type { NodeState } from '../http/status-http.js'
+import { diskIdOf } from '../data/files.js'
 import { startupErrorOf } from '../data/folder-errors.js'
 import type { StoreStorage } from '../data/storage.js'
 import { withRoleLimits } from './role-limits.js'
@@ -66,6 +70,11 @@ export interface StoreNodeOptions {
 
 const diskSpaceMs = 1_000
 
+function nodeLabelsOf(nodeId: string, folder: string | undefined): Labels {
+  if (nodeId === '') return {}
+  return { [nodeLabel]: nodeId, ...(folder !== undefined && { [diskLabel]: diskIdOf(join(folder, 'db'), nodeId) }) }
+}
+
 /** A running store, with its folder, log, engine, listeners, cluster membership and status pages. */
 export class StoreNode implements StoreFace {
   readonly #options: StoreNodeOptions
@@ -88,6 +97,8 @@ export class StoreNode implements StoreFace {
   #assembly: StoreAssembly | undefined
   #space: ReturnType<NonNullable<StoreStorage['diskSpace']>> & { readonly atMs: number }
     = { atMs: Number.NEGATIVE_INFINITY, capacityBytes: 0, availableBytes: 0 }
+  /** Empty for a store without a node. */
+  #nodeLabels: Labels = {}
   #starting: Promise<void> | undefined
   #stopping: Promise<void> | undefined
 
@@ -162,6 +173,7 @@ export class StoreNode implements StoreFace {
     const storage = await this.#options.openStorage(env, this.#options.onFatal)
     this.#closers.add(() => storage.close())
     this.#storage = storage
+    this.#nodeLabels = nodeLabelsOf(this.settings.nodeId, storage.folder)
     if (this.config !== undefined) this.#follow(this.config, storage)
     this.#goOn()
     const raftLog = this.#options.faults?.raftLog(storage.raftLog, env) ?? storage.raftLog
@@ -259,8 +271,14 @@ export class StoreNode implements StoreFace {
   /** Cached, because querying the file system can be slow. */
   #diskSpace(ask: NonNullable<StoreStorage['diskSpace']>): ReturnType<typeof ask> {
     const nowMs = this.env.clock.monotonicMs()
-    if (nowMs - this.#space.atMs >= diskSpaceMs) this.#space = { atMs: nowMs, ...ask() }
+    if (nowMs - this.#space.atMs >= diskSpaceMs) this.#space = { atMs: nowMs, ...ask(this.#storesOnDisk()) }
     return this.#space
+  }
+
+  #storesOnDisk(): number {
+    const disk = this.#nodeLabels[diskLabel]
+    const stores = disk === undefined ? [] : this.#assembly?.knownStores ?? []
+    return 1 + stores.filter(store => store.storeId !== this.storeId && store.labels[diskLabel] === disk).length
   }
 
   /** Undefined early in the startup. */
@@ -276,7 +294,7 @@ export class StoreNode implements StoreFace {
   }
 
   #meta(storeId: StoreId): StoreMeta {
-    const labels = { ...this.settings.labels, ...this.#grpc?.labels }
+    const labels = { ...this.settings.labels, ...this.#nodeLabels, ...this.#grpc?.labels }
     return {
       storeId, address: this.address, statusAddress: this.statusAddress, labels, version: karstVersion(), state: 'up',
       startedAtWallMs: this.startedAtWallMs,

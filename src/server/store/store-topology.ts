@@ -1,6 +1,7 @@
 import { ignore } from '../../common/assert.js'
 import type { StoreId } from '../../common/ids.js'
 import { labelOf } from '../../common/labels.js'
+import { groupByNode, nodeLabel } from '../../common/nodes.js'
 import type { PeerRef } from '../../common/region.js'
 import type { PdClient } from '../../pd/api.js'
 import { keyText } from '../../pd/core/key-text.js'
@@ -21,6 +22,7 @@ export class StoreTopology implements Topology {
   readonly #pd: Pick<PdClient, 'getPlacement'>
   readonly #paths: PeerPaths
   #stores: ReadonlyMap<StoreId, StoreView> = new Map()
+  #nodes: ReadonlyMap<StoreId, object> = new Map()
   #barred: readonly StoreId[] = []
   #rules: { readonly digest: number; readonly layout: Layout | undefined } | undefined
   #isFetching = false
@@ -34,6 +36,7 @@ export class StoreTopology implements Topology {
 
   learn({ stores, barredStoreIds = [], placementDigest: digest = 0 }: Responses['StoreHeartbeat']): void {
     this.#stores = new Map(stores.map(meta => [meta.storeId, { meta, liveness: 'up', isBusy: false, regions: 0, space: noSpaceKnown }]))
+    this.#nodes = new Map(groupByNode(stores).flatMap(node => node.stores.map(({ storeId }) => [storeId, node])))
     this.#barred = barredStoreIds
     this.#misfits.clear()
     if (digest === 0) this.#rules = undefined
@@ -51,6 +54,15 @@ export class StoreTopology implements Topology {
   zoneOf(id: StoreId): string { return labelOf(this.#stores.get(id)?.meta.labels ?? {}, 'zone') }
   pathTo(id: StoreId): ReturnType<Topology['pathTo']> { return this.#paths.to(id) }
   isBarred(id: StoreId): boolean { return this.#barred.includes(id) || this.#stores.get(id)?.meta.state === 'offline' }
+
+  isSameNode(left: StoreId, right: StoreId): boolean {
+    return left !== right && this.#nodes.has(left) && this.#nodes.get(left) === this.#nodes.get(right)
+  }
+
+  stopsWith(left: StoreId, right: StoreId): boolean {
+    const [one, other] = [left, right].map(id => labelOf(this.#stores.get(id)?.meta.labels ?? {}, nodeLabel))
+    return one !== '' && one === other
+  }
 
   leaderMisfits(startKey: Uint8Array, peers: readonly PeerRef[]): ReadonlyMap<StoreId, number> | undefined {
     const rules = this.#rules?.layout?.at(keyText(startKey))

@@ -12,6 +12,8 @@ export interface DiskSpace {
   readonly heldBackBytes?: number
   /** The Raft log's volume, if it has one of its own. */
   readonly raftLog?: DiskSpace
+  /** This store's part of a disk that several stores use. */
+  readonly share?: Pick<DiskSpace, 'capacityBytes' | 'availableBytes'>
 }
 
 /** Below 1/n of the reserve, a follower accepts no more entries. The rest is needed for deletes, compactions and a restart. */
@@ -46,6 +48,13 @@ export class DiskWatch {
   get space(): { readonly capacityBytes: number; readonly availableBytes: number } {
     const shown = this.#isOnlyLogFull ? this.#own?.raftLog : this.#own
     return { capacityBytes: shown?.capacityBytes ?? 0, availableBytes: shown?.availableBytes ?? 0 }
+  }
+  /** The figures for PD and metrics. The reserve shrinks with the share of a disk, so that PD's thresholds stay where they are. */
+  get reported(): { readonly capacityBytes: number; readonly availableBytes: number; readonly reserveBytes: number } {
+    const { space } = this
+    const share = this.#isOnlyLogFull ? undefined : this.#own?.share
+    if (share === undefined) return { ...space, reserveBytes: this.#reserveBytes }
+    return { ...share, reserveBytes: Math.round(this.#reserveBytes * share.availableBytes / Math.max(1, space.availableBytes)) }
   }
   get isFull(): boolean { return this.#isDataFull || this.#isLogBelow(this.#logReserveBytes) }
   get isCritical(): boolean {

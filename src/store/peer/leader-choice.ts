@@ -34,11 +34,15 @@ export class LeaderChoice {
     return (left, right) => bar(left) - bar(right) || misfit(left) - misfit(right)
   }
 
-  /** By placement, then by the stability of the connection, then by distance: the clients are probably near the present leader. */
+  /**
+   * By placement, then other nodes before this one, then by the stability of the connection, then by distance: the clients are probably
+   * near the present leader.
+   */
   order(peer: Replica, peers?: readonly PeerRef[]): PeerOrder {
-    const { neighbours } = this.#shared
+    const { neighbours, deps: { topology } } = this.#shared
     const byPlacement = this.byPlacement(peer, peers)
-    return (left, right) => byPlacement(left, right)
+    const isSibling = ({ storeId }: PeerRef): number => Number(topology?.isSameNode(peer.self.storeId, storeId) === true)
+    return (left, right) => byPlacement(left, right) || isSibling(left) - isSibling(right)
       || Number(neighbours.isStable(right.storeId)) - Number(neighbours.isStable(left.storeId))
       || compareDistances(neighbours.rttMs(left.storeId), neighbours.rttMs(right.storeId))
   }
