@@ -14,7 +14,7 @@ const isTidbBoundary = (key: Uint8Array): boolean =>
 /** Strips any timestamp from a row's key. @returns the engine key, or undefined if it is not a valid region boundary */
 export function boundaryOf(row: Uint8Array, allowsTidb = false): Uint8Array | undefined {
   const key = row.subarray(0, decodeBytes(row)?.taken ?? 0)
-  return boundaryMistake(key, allowsTidb) === undefined ? key : undefined
+  return validateBoundary(key, allowsTidb) === undefined ? key : undefined
 }
 
 /**
@@ -23,7 +23,7 @@ export function boundaryOf(row: Uint8Array, allowsTidb = false): Uint8Array | un
  * @param allowsTidb  whether the cluster feature `tidbBoundaries` is enabled
  * @returns the reason if it is invalid
  */
-export function boundaryMistake(engineKey: Uint8Array, allowsTidb = false): string | undefined {
+export function validateBoundary(engineKey: Uint8Array, allowsTidb = false): string | undefined {
   const decoded = decodeBytes(engineKey)
   if (decoded === undefined || decoded.taken !== engineKey.length) return 'it is not memcomparable, as region boundaries are'
   const { plain } = decoded
@@ -53,5 +53,5 @@ export function txnBoundaryOf(engineKey: Uint8Array): Uint8Array {
 }
 
 /** Applies only while the V1 view holds transactional data. @returns what is wrong with the boundary */
-export const txnBoundaryMistake = (engineKey: Uint8Array): string | undefined => txnBoundaryOf(engineKey) === engineKey ? undefined
+export const validateTxnBoundary = (engineKey: Uint8Array): string | undefined => txnBoundaryOf(engineKey) === engineKey ? undefined
   : 'the API V1 key space holds transactional data, whose clients fail on such a boundary: use a non-empty key in memcomparable encoding'

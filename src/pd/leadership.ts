@@ -1,4 +1,4 @@
-import { txnBoundaryMistake } from '../common/boundary.js'
+import { validateTxnBoundary } from '../common/boundary.js'
 import type { Env } from '../common/env.js'
 import type { RequestError, ServerError } from '../common/errors.js'
 import { peerId, regionId } from '../common/ids.js'
@@ -105,7 +105,7 @@ export class Leadership {
     const nowMs = this.#nowMs
     const { env, state, notLeader, propose } = port
     this.guard = new RestoreGuard({ env, state, propose }, port.sinceHeardMs === undefined)
-    this.placement = new PlacementKeeper({ env, config: port.config, state, notLeader, propose, keyMistake: this.keyMistake })
+    this.placement = new PlacementKeeper({ env, config: port.config, state, notLeader, propose, validateKey: this.validateKey })
     const config = this.config = this.placement.config
     this.liveness = new StoreLiveness(config, nowMs)
     const { tree, liveness } = this
@@ -170,7 +170,7 @@ export class Leadership {
   get tso(): TsoOracle { return this.#tso }
 
   /** Why the data that the cluster holds now rules out a new boundary at this engine key. */
-  readonly keyMistake = (key: Uint8Array): string | undefined => this.liveness.hasV1Transactions ? txnBoundaryMistake(key) : undefined
+  readonly validateKey = (key: Uint8Array): string | undefined => this.liveness.hasV1Transactions ? validateTxnBoundary(key) : undefined
 
   #nameCluster(): void {
     if (this.#port.state().clusterId !== 0n) return
@@ -399,7 +399,7 @@ export class Leadership {
     const isForced = 'isForced' in asked && asked.isForced === true
     const refusal = !isCurrent ? undefined
       : asked.kind === 'mergeRegion' ? this.merger.refusal(record, asked) : this.scheduler.refusal(asked, record, isForced)
-    const mistake = asked.kind === 'splitRegion' ? asked.keys.map(this.keyMistake).find(text => text !== undefined) : undefined
+    const mistake = asked.kind === 'splitRegion' ? asked.keys.map(this.validateKey).find(text => text !== undefined) : undefined
     if (!isCurrent) done(err({ kind: 'EpochNotMatch', currentRegions: [record.region()] }))
     else if (mistake !== undefined) done(err(invalid(`a split key is not a valid region boundary: ${mistake}`)))
     else if (refusal !== undefined) done(err(refusal))

@@ -120,7 +120,7 @@ export class PdNode implements MemberNode {
     this.#group = new RaftGroup({
       env: deps.env, memberId: deps.memberId, founderIds: deps.founderIds ?? deps.members.map(member => member.memberId),
       raftLog: deps.raftLog, links: deps.peerLinks, config: this.config, machine: this.#machine(),
-      whereabouts: this.preference, compare: this.preference.compare,
+      locality: this.preference, compare: this.preference.compare,
       onChange: () => { this.#onChange() },
       onTick: () => { this.#onTick() },
       onLease: () => {

@@ -323,7 +323,7 @@ export class PdServer {
     if (state === 'tombstone' && !force && stores.get(storeId)?.state === 'offline') return leadership.tombstoneRefusal(storeId)
     if (from.role !== 'store') return undefined
     const reason = leadership.features.refusal(`store ${storeId}`, from.features, this.#node.state)
-      ?? (state === 'up' ? leadership.placement.strictMistake(store.labels) : undefined)
+      ?? (state === 'up' ? leadership.placement.validateStrictLabels(store.labels) : undefined)
     if (reason !== undefined) return invalid(reason)
     leadership.features.heard(storeId, from.features)
     return undefined

@@ -11,7 +11,7 @@ const rules = {
 } as const
 
 /** Where a node is relative to the rest of its group. It affects only when the node campaigns, never whom it votes for. */
-export interface Whereabouts {
+export interface Locality {
   /** The round-trip time in ticks, with fractions: to the leader if that is another node, or else to the farthest voter. */
   roundTripTicks(): number
   /** Whether another available voter should rather lead. */
@@ -19,7 +19,7 @@ export interface Whereabouts {
 }
 
 export interface DriverConfig extends Omit<RaftConfig, keyof typeof rules | 'extraTicks'> {
-  readonly whereabouts?: Whereabouts
+  readonly locality?: Locality
   readonly leaseTicks: number
   /**
    * Duration of the leader lease, from when the leader sent a message that a quorum acknowledged. Must be shorter than
@@ -35,7 +35,7 @@ const slackRoundTrips = 4
 const slackTicksMax = 30
 /** The head start of a preferred voter in an early campaign: two attempts, plus their round trips. */
 const headStartTicks = 7
-const nearby: Whereabouts = { roundTripTicks: () => 0, yields: () => false }
+const nearby: Locality = { roundTripTicks: () => 0, yields: () => false }
 
 /**
  * Adds to RawNode what every group needs, whatever it replicates: ReadIndex rounds, the leader lease that they renew
@@ -51,7 +51,7 @@ export class Driver {
   readonly #leaseTicks: number
   readonly #leaseMs: number
   readonly #electionTicks: number
-  readonly #whereabouts: Whereabouts
+  readonly #locality: Locality
   #askedAtMs = -Infinity
   /** Ticks until an early campaign, which does not wait for the election timeout; undefined if none is scheduled. */
   #hurryTicks: number | undefined
@@ -67,7 +67,7 @@ export class Driver {
     this.#leaseTicks = config.leaseTicks
     this.#leaseMs = config.leaseMs
     this.#electionTicks = config.electionTicks
-    this.#whereabouts = config.whereabouts ?? nearby
+    this.#locality = config.locality ?? nearby
     // Not a spread: one that adds fields gives each copy its own hidden class, which costs 600 bytes per group and slows look-ups.
     this.node = new RawNode(Object.assign({}, config, rules, { extraTicks: (ticks: number) => this.#extraTicks(ticks) }))
   }
@@ -77,11 +77,11 @@ export class Driver {
   // Elections
 
   /** What distance adds to every timeout of this node. It is 0 below a quarter of a tick, so within a data center. */
-  get slackTicks(): number { return Math.min(slackTicksMax, Math.floor(slackRoundTrips * this.#whereabouts.roundTripTicks())) }
+  get slackTicks(): number { return Math.min(slackTicksMax, Math.floor(slackRoundTrips * this.#locality.roundTripTicks())) }
 
   /** A follower that yields campaigns just after the longest timeout that another voter can have drawn. */
   #extraTicks(drawn: number): number {
-    if (this.node.role !== 'follower' || !this.#whereabouts.yields()) return this.slackTicks
+    if (this.node.role !== 'follower' || !this.#locality.yields()) return this.slackTicks
     const afterOthers = 2 * this.#electionTicks + Math.max(0, Math.ceil((drawn - this.#electionTicks) / 3))
     return afterOthers - drawn + Math.ceil(1.5 * this.slackTicks)
   }
@@ -92,7 +92,7 @@ export class Driver {
    */
   hurry(ticks: number, tries = 10): void {
     if (this.isLeader) return
-    this.#hurryTicks = ticks + (this.#whereabouts.yields() ? headStartTicks + this.slackTicks : 0)
+    this.#hurryTicks = ticks + (this.#locality.yields() ? headStartTicks + this.slackTicks : 0)
     this.#hurryTries = tries
     this.#hurrySince = this.#hurryElections = 0
     this.#hurryTerm = this.node.term
@@ -154,7 +154,7 @@ export class Driver {
    */
   keepLease(tickMs: number): void {
     const isFar = this.slackTicks > 0
-    const marginMs = tickMs * (2 + (isFar ? this.#whereabouts.roundTripTicks() : 0))
+    const marginMs = tickMs * (2 + (isFar ? this.#locality.roundTripTicks() : 0))
     const isAsked = isFar ? this.now() - this.#askedAtMs < this.#leaseMs - marginMs : !this.rounds.isEmpty
     if (!isAsked && !this.hasLease(marginMs)) this.askQuorum()
   }

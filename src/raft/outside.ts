@@ -46,13 +46,13 @@ function mistakeOf(raft: Raft, asked: Message): string | undefined {
   const isNow = asked.term === raft.term
   switch (asked.type) {
     case MessageType.Append:
-      return leaderMistake(raft, asked) ?? entriesMistake(asked)
+      return validateLeader(raft, asked) ?? validateEntries(asked)
     case MessageType.Heartbeat:
       // A heartbeat from an older term is exempt: Raft ignores its contents and responds with the current term.
       if (asked.term >= raft.term && asked.commit > raft.log.lastIndex()) return 'that commits what is not in our log: was it lost?'
-      return leaderMistake(raft, asked)
+      return validateLeader(raft, asked)
     case MessageType.Snapshot:
-      return leaderMistake(raft, asked) ?? snapshotMistake(asked.snapshot, asked.term)
+      return validateLeader(raft, asked) ?? validateSnapshot(asked.snapshot, asked.term)
     case MessageType.TimeoutNow:
       return raft.lead !== 0 && isNow && raft.lead !== asked.from ? 'from somebody who does not lead' : undefined
     case MessageType.AppendResponse:
@@ -64,11 +64,11 @@ function mistakeOf(raft: Raft, asked: Message): string | undefined {
 }
 
 /** Rejects a message from a second leader of the current term. */
-function leaderMistake(raft: Raft, { term, from }: Message): string | undefined {
+function validateLeader(raft: Raft, { term, from }: Message): string | undefined {
   return term === raft.term && raft.lead !== 0 && raft.lead !== from ? 'from a second leader of one term' : undefined
 }
 
-function entriesMistake({ term, logTerm, index, entries }: Message): string | undefined {
+function validateEntries({ term, logTerm, index, entries }: Message): string | undefined {
   let before: number = logTerm
   for (let i = 0; i < entries.length; i++) {
     const entry: Entry = entries[i]!
@@ -80,7 +80,7 @@ function entriesMistake({ term, logTerm, index, entries }: Message): string | un
   return logTerm > term ? 'with a term behind its own' : undefined
 }
 
-function snapshotMistake(snapshot: RaftSnapshot | undefined, term: number): string | undefined {
+function validateSnapshot(snapshot: RaftSnapshot | undefined, term: number): string | undefined {
   if (snapshot === undefined) return 'without the snapshot'
   const { index, term: snapshotTerm, confState } = snapshot.meta
   if (!isCount(index) || !isCount(snapshotTerm) || index === 0 || snapshotTerm === 0 || snapshotTerm > term) return 'of an impossible place'

@@ -111,20 +111,20 @@ export interface FaultTargets {
 export class Nemesis {
   #phase: 'birth' | 'faults' | 'over' = 'birth'
   /** The number of kills left to inject during the cluster's bootstrap. */
-  #birthKills = 0
+  #bootstrapKills = 0
   readonly counts = new Map<string, number>()
   readonly #passed = new Map<string, number>()
 
   constructor(readonly plan: FaultPlan, readonly targets: FaultTargets, readonly scheduler: Scheduler,
     readonly random: SimRandom, readonly note: (kind: string, detail: string) => void) {}
 
-  atBirth(kills: number): void { this.#birthKills = kills }
+  duringBootstrap(kills: number): void { this.#bootstrapKills = kills }
 
   get #isStopped(): boolean { return this.#phase !== 'faults' }
 
   start(): void {
     this.#phase = 'faults'
-    this.#birthKills = 0
+    this.#bootstrapKills = 0
     this.targets.links.quality = this.plan.links
     for (const node of this.targets.nodes) {
       const disk = this.targets.diskOf(node)
@@ -236,15 +236,15 @@ export class Nemesis {
    * Uniformly random kills almost never land between two such steps. The engine may be flushed just before the kill.
    */
   onStep(node: SimNode, step: string): void {
-    const isBirth = this.#birthKills > 0
+    const isBirth = this.#bootstrapKills > 0
     if (!isBirth && (this.#isStopped || this.plan.steps === 0)) return
     const passed = (this.#passed.get(step) ?? 0) + 1
     this.#passed.set(step, passed)
     if (!this.random.chance(isBirth ? 0.1 : this.plan.steps * Math.min(1, 4 / passed))) return
     const { env } = node
     this.scheduler.after(this.random.pick([0, 0.3, 3, 30])! * this.random.float(), () => {
-      if (node.env !== env || (this.#isStopped && this.#birthKills === 0)) return
-      if (isBirth) this.#birthKills--
+      if (node.env !== env || (this.#isStopped && this.#bootstrapKills === 0)) return
+      if (isBirth) this.#bootstrapKills--
       if (this.random.chance(0.4)) this.targets.diskOf(node)?.persist()
       const what = this.kill(node, this.random.chance(0.6), this.random.chance(0.5) ? 50 : undefined)
       if (what === undefined) return

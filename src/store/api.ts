@@ -212,7 +212,7 @@ export interface WriteOptions {
    */
   readonly noTxnWriteAfter?: LogIndex
   /** The write frees space or unblocks other requests, so it may use the disk reserve. */
-  readonly isRelief?: boolean
+  readonly mayUseReserve?: boolean
 }
 
 export type { KeyRange }
@@ -367,9 +367,9 @@ export interface StoreDependencies {
     readonly share?: { readonly capacityBytes: number; readonly availableBytes: number }
   }
   /** Returns why a key is not a valid region boundary. Default: every key is valid. */
-  readonly boundaryMistake?: (key: Uint8Array) => string | undefined
+  readonly validateBoundary?: (key: Uint8Array) => string | undefined
   /** Returns why a valid boundary may not be created now. Unsafe recovery, which keeps existing boundaries, does not call it. */
-  readonly splitKeyMistake?: (key: Uint8Array) => string | undefined
+  readonly validateSplitKey?: (key: Uint8Array) => string | undefined
   /** Converts a row's key to a region boundary by removing its timestamp; undefined if it cannot be one. Default: the key itself. */
   readonly boundaryOf?: (row: Uint8Array) => Uint8Array | undefined
 }

@@ -45,7 +45,7 @@ export const defaultStoreConfig: StoreConfig = {
 const driftShare = 0.95
 
 /** @returns a message for each invalid setting, naming the fields; empty if the configuration is valid */
-export function storeConfigMistakes(config: StoreConfig): readonly string[] {
+export function validateStoreConfig(config: StoreConfig): readonly string[] {
   const mistakes: string[] = []
   const check = (good: boolean, text: string): void => { if (!good) mistakes.push(text) }
   const { tickMs, heartbeatTicks, electionTicksMin, leaseTicks, leaseMs } = config
@@ -98,7 +98,7 @@ export const storeLimits = {
   /** Per replica, the number of senders outside the known membership whose stores are remembered, for responses. */
   nonMembersMax: 16,
   /** Uninitialized replicas, which a Raft message created and which have no region yet. */
-  unbornMax: 4_096,
+  uninitializedMax: 4_096,
   /** The timeout of a request that specifies none. */
   requestTimeoutMs: 10_000,
   /** Engine snapshots that readers hold across turns, and how long each may be held without renewal. */
@@ -192,7 +192,7 @@ export const storeLimits = {
   /** GC rewrites a file only if it is older than this many check intervals. */
   gcFileRestChecks: 6,
   /** How many times a stopping store tries to transfer a region's leadership to each replica. */
-  heirTriesMax: 2,
+  transferTriesMax: 2,
   /** How long a transfer, stop, split or merge waits for observers to replicate their in-memory state. */
   observersMsMax: 1_000,
   /** The interval at which a leader retries leaving a joint configuration. */

@@ -14,10 +14,10 @@ export const containRead = <T>(env: Env, done: ReadDone<T>): ReadDone<T> => cont
 /** These callbacks run inside the store's turn, where an exception would stop the store. */
 // hot path: bench txn
 export function containOptions(env: Env, options: WriteOptions): WriteOptions {
-  const { onProposed, onCommitted, onSettled, term, noTxnWriteAfter, isRelief } = options
+  const { onProposed, onCommitted, onSettled, term, noTxnWriteAfter, mayUseReserve } = options
   // No spread: adding fields to one makes V8 create a hidden class for every write.
   return {
-    term, noTxnWriteAfter, isRelief, onProposed: onProposed && logging(env, onProposed),
+    term, noTxnWriteAfter, mayUseReserve, onProposed: onProposed && logging(env, onProposed),
     onCommitted: onCommitted && logging(env, onCommitted), onSettled: onSettled && logging(env, onSettled),
   } satisfies Record<keyof WriteOptions, unknown> as WriteOptions
 }

@@ -46,14 +46,14 @@ export function leave(shared: StoreShared, timeoutMs: number, { sentElsewhere, h
   const isOnOwnNode = ({ storeId }: PeerRef): boolean => storeId === ownId || topology?.stopsWith(ownId, storeId) === true
   const isRefused = (peer: Peer): boolean => {
     const ids = asked.get(peer) ?? []
-    return ids.length >= storeLimits.heirTriesMax * (peer.region?.peers.filter(one => keepsVote(one) && !isOnOwnNode(one)).length ?? 0)
+    return ids.length >= storeLimits.transferTriesMax * (peer.region?.peers.filter(one => keepsVote(one) && !isOnOwnNode(one)).length ?? 0)
   }
   const bequeath = (peer: Peer): void => {
     const ids = asked.get(peer) ?? []
-    const spent = new Set(ids.filter(id => ids.filter(other => other === id).length >= storeLimits.heirTriesMax))
+    const spent = new Set(ids.filter(id => ids.filter(other => other === id).length >= storeLimits.transferTriesMax))
     for (const one of peer.region?.peers ?? []) if (isOnOwnNode(one)) spent.add(one.peerId)
-    const heir = handOver(peer, spent)
-    if (heir !== undefined) asked.set(peer, [...ids, heir])
+    const transferee = handOver(peer, spent)
+    if (transferee !== undefined) asked.set(peer, [...ids, transferee])
   }
   // Observers also replicate their state for regions that keep their leader, which recovers it from the log after the restart.
   let preparing = 0

@@ -27,7 +27,7 @@ export const replicaFor = (shared: StoreShared, context: RequestContext, range: 
 
 function peerFor(shared: StoreShared, context: RequestContext, range: KeyRange, mustLead: boolean): Result<Peer, ServerError> {
   const { extras } = context
-  const mistaken = extras === undefined ? undefined : addressMistake(extras, shared.deps.storeId)
+  const mistaken = extras === undefined ? undefined : validateAddress(extras, shared.deps.storeId)
   if (mistaken !== undefined) return err(mistaken)
   const peer = shared.peers.get(context.regionId)
   if (peer === undefined) return err({ kind: 'RegionNotFound', regionId: context.regionId })
@@ -50,7 +50,7 @@ function peerFor(shared: StoreShared, context: RequestContext, range: KeyRange, 
 }
 
 /** Checks that the request's store id and API version match this store. */
-function addressMistake({ storeId, apiVersion: asked }: RequestExtras, actualStoreId: StoreId): ServerError | undefined {
+function validateAddress({ storeId, apiVersion: asked }: RequestExtras, actualStoreId: StoreId): ServerError | undefined {
   if (storeId !== 0 && storeId !== actualStoreId) return { kind: 'StoreNotMatch', requestStoreId: storeId, actualStoreId }
   if (asked === 0 || asked === apiVersion) return undefined
   return { kind: 'InvalidArgument', reason: `this store uses API version ${apiVersion}, not ${asked}` }

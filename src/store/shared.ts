@@ -13,7 +13,7 @@ import type { Feature } from '../wire/features.js'
 import { localTtlClock } from './api.js'
 import type { Checksum, StoreConfig, StoreDependencies, SuspectReplica, TtlClock } from './api.js'
 import { Applier } from './apply/applier.js'
-import type { ChildFate } from './apply/applier.js'
+import type { ChildAction } from './apply/applier.js'
 import { Elections } from './peer/elections.js'
 import { Flushes } from './apply/flushes.js'
 import { LeaderChoice } from './peer/leader-choice.js'
@@ -135,7 +135,7 @@ export class StoreShared {
   /** An entry of a consistency check is being applied; see CheckPoints. */
   onCheckPoint: (region: Region, entry: Entry) => void = () => {}
 
-  constructor(readonly deps: StoreDependencies, fateOf: (child: Region) => ChildFate) {
+  constructor(readonly deps: StoreDependencies, childAction: (child: Region) => ChildAction) {
     this.env = deps.env
     this.config = deps.config
     this.ttlClock = deps.ttlClock ?? localTtlClock(deps.env)
@@ -150,7 +150,7 @@ export class StoreShared {
     this.reclaimer = new Reclaimer(engine, deps.config)
     this.safePoint = new SafePoint(this.log)
     this.applier = new Applier({
-      engine, evaluator, fateOf, diskTimes, guarded: run => { this.guarded(run) },
+      engine, evaluator, childAction, diskTimes, guarded: run => { this.guarded(run) },
       onClearing: range => { this.reclaimer.onClearing(range) },
     })
   }

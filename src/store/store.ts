@@ -10,7 +10,7 @@ import type { Feature } from '../wire/features.js'
 import type { PeerInfo, RaftEnvelope, RequestContext, StoreStats } from '../wire/messages.js'
 import type { KeyRange, RegionObserver, RegionView, RowDeletes, StoreApi, StoreConfig, StoreDependencies } from './api.js'
 import { CheckPoints } from './health/check-points.js'
-import { storeConfigMistakes, storeLimits } from './config.js'
+import { validateStoreConfig, storeLimits } from './config.js'
 import { ContainedReader, containOptions } from './contained-callbacks.js'
 import { DiskWatch } from './health/disk-watch.js'
 import { ExpirySweeper } from './gc/expiry-sweeper.js'
@@ -89,9 +89,9 @@ class Store implements StoreApi {
   readonly snapshots: StoreApi['snapshots']
 
   constructor(deps: StoreDependencies) {
-    const mistakes = storeConfigMistakes(deps.config)
+    const mistakes = validateStoreConfig(deps.config)
     if (mistakes.length > 0) throw new Error(`store configuration: ${mistakes.join('; ')}`)
-    const shared = new StoreShared(deps, child => this.#lifecycle.fateOf(child))
+    const shared = new StoreShared(deps, child => this.#lifecycle.childAction(child))
     this.#shared = shared
     this.#pressure = new WritePressure(deps.config)
     this.#context = {
@@ -185,7 +185,7 @@ class Store implements StoreApi {
     const { env, peers, table, deps, leaving } = this.#shared
     const startedMs = env.clock.monotonicMs()
     const recovered = new Recovery(this.#shared).run()
-    for (const { regionId, region } of recovered.doomed) {
+    for (const { regionId, region } of recovered.destroyed) {
       leaving.add(regionId)
       if (region !== undefined) table.set(region)
     }
@@ -205,7 +205,7 @@ class Store implements StoreApi {
     }
     this.#isStarted = true
     this.#installer.settleWiped(recovered.wiped.map(id => peers.get(id)!))
-    for (const one of recovered.doomed) this.#lifecycle.tombstone(one)
+    for (const one of recovered.destroyed) this.#lifecycle.tombstone(one)
     env.log('info', 'store.recovered', {
       regions: peers.size, entries: recovered.entriesReplayed, ms: Math.round(env.clock.monotonicMs() - startedMs),
     })
@@ -313,7 +313,7 @@ class Store implements StoreApi {
     const found = leaderFor(this.#shared, context, range)
     if (!found.ok) return this.#sendElsewhere(found, done)
     const peer = found.value
-    const refusal = this.#refusal(peer, records, options.isRelief === true, context.extras?.priority === 'low' ? 0.5 : 1)
+    const refusal = this.#refusal(peer, records, options.mayUseReserve === true, context.extras?.priority === 'low' ? 0.5 : 1)
     if (refusal !== undefined) return done(err(refusal))
     this.#shared.counters.writes++
     this.#loads.count(peer, range.start, records.length)
@@ -331,12 +331,12 @@ class Store implements StoreApi {
     done(found)
   }
 
-  #refusal(peer: Peer, records: Uint8Array, isRelief: boolean, share: number): ServerError | undefined {
+  #refusal(peer: Peer, records: Uint8Array, mayUseReserve: boolean, share: number): ServerError | undefined {
     if (this.#shared.isStopped) return { kind: 'ServerIsBusy', reason: 'the store is shutting down', backoffMs: 100 }
     if (peer.isStuck) return stuckError
     const reason = this.#tooMuchUnderWay(records.length, share)
     if (reason !== undefined) return { kind: 'ServerIsBusy', reason, backoffMs: 20 }
-    return (this.#disk.isAmple || isRelief ? undefined : this.#disk.refusal(peer.region!, records)) ?? this.#pressure.refusal
+    return (this.#disk.isAmple || mayUseReserve ? undefined : this.#disk.refusal(peer.region!, records)) ?? this.#pressure.refusal
   }
 
   // hot path: bench get
@@ -451,7 +451,7 @@ class Store implements StoreApi {
     peer.isDamaged = peer.isStuck = false
     peer.pending.giveUp('a Raft snapshot replaced the log', this.#turn.answers)
     this.#shared.observers.installed(peer.region!)
-    this.#lifecycle.onSwallowed(peer)
+    this.#lifecycle.onAbsorbed(peer)
     this.#merges.look(peer)
   }
 

@@ -14,5 +14,5 @@ export interface Topology {
   /** Whether one `karst node` runs both stores, and so stops them together. */
   stopsWith(left: StoreId, right: StoreId): boolean
   /** How badly each of a region's stores fits the placement rules as its leader; undefined if the rules do not care. */
-  leaderMisfits(startKey: Uint8Array, peers: readonly PeerRef[]): ReadonlyMap<StoreId, number> | undefined
+  leaderPenalties(startKey: Uint8Array, peers: readonly PeerRef[]): ReadonlyMap<StoreId, number> | undefined
 }

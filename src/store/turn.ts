@@ -129,7 +129,7 @@ export class Turn {
       if (peer.hasWork) this.markDirty(peer)
       shared.timetable.plan(peer)
     }
-    if (this.pump.isHungry) this.schedule()
+    if (this.pump.hasBacklog) this.schedule()
   }
 
   #release(): void {

@@ -156,7 +156,7 @@ export class LeaderLocks implements RegionObserver {
       if (!isHeld) fresh++
     }
     // A lock that is neither in memory nor newly acquired is in the engine, and must be changed there.
-    if (fresh !== acquired.length || (bytes > 0 && !this.#hasRoom(led, bytes))) return false
+    if (fresh !== acquired.length || (bytes > 0 && !this.#hasCapacity(led, bytes))) return false
     for (const { key, value } of modifies) {
       const name = textKey(key)
       this.#drop(led, name)
@@ -165,7 +165,7 @@ export class LeaderLocks implements RegionObserver {
     return true
   }
 
-  #hasRoom(led: Leadership, bytes: number): boolean {
+  #hasCapacity(led: Leadership, bytes: number): boolean {
     const { regionBytesMax, storeBytesMax } = this.#limits
     return led.bytes + bytes <= regionBytesMax && this.#bytes + bytes <= storeBytesMax && this.#clock.monotonicMs() >= led.closedUntilMs
   }

@@ -1,6 +1,6 @@
 import type { Env } from '../common/env.js'
 
-interface Waiting { readonly untilMs: number; readonly goOn: (hasRoom: boolean) => void }
+interface Waiting { readonly untilMs: number; readonly goOn: (hasCapacity: boolean) => void }
 
 const lookAgainMs = 10
 /** Longer overload is reported to the client. The wait comes first because TiKV's clients back off for seconds on that error. */
@@ -25,7 +25,7 @@ export class OverloadQueue {
   end(): number { return this.#env.clock.monotonicMs() + waitMsMax }
 
   /** @param goOn  called once, later: with true if the store seems to have capacity, or with false at `untilMs` */
-  wait(untilMs: number, goOn: (hasRoom: boolean) => void): void {
+  wait(untilMs: number, goOn: (hasCapacity: boolean) => void): void {
     this.#waiting.add({ untilMs, goOn })
     this.#lookSoon()
   }

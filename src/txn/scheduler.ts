@@ -41,7 +41,7 @@ export interface Command<Request, Value> {
   /** The deadline, on the monotonic clock. The command is not started after it. */
   readonly untilMs: number
   /** The command finishes a transaction or keeps it alive, so it may use the disk reserve. */
-  readonly isRelief: boolean
+  readonly mayUseReserve: boolean
   /** The command was woken from a lock wait, and goes ahead of those that have queued for the key since. */
   readonly isWoken: boolean
   /** Adjusts or rejects the request according to the current leadership. */
@@ -106,8 +106,8 @@ export class Scheduler {
     this.#running++
     if (!this.#ports.store.isBusy) return this.#start(command)
     command.context.trace?.enter(Stage.queue)
-    this.#patience.wait(Math.min(this.#patience.end(), command.untilMs), hasRoom => {
-      if (hasRoom) return this.#start(command)
+    this.#patience.wait(Math.min(this.#patience.end(), command.untilMs), hasCapacity => {
+      if (hasCapacity) return this.#start(command)
       this.#running--
       command.done(overloaded)
     })
@@ -150,7 +150,7 @@ export class Scheduler {
         held.memoryLocks = decision.memoryLocks
         if (decision.modifies.length === 0) this.#end(command, held, ok(decision.outcome))
         else if (locks.carryOut(viewed.value, decision)) {
-          this.#tellReleased(decision)
+          this.#notifyReleased(decision)
           this.#end(command, held, ok(decision.outcome))
           this.#saveSoon()
         } else this.#carryOut(command, decision, held, viewed.value, deletes)
@@ -172,24 +172,24 @@ export class Scheduler {
   #carryOut<Request, Value>(
     command: Command<Request, Value>, decision: Decision<Value>, held: Held, { region, term }: RegionView, deletes: number,
   ): void {
-    const { context, isRelief } = command
+    const { context, mayUseReserve } = command
     const { modifies } = decision
     const isVoid = (): boolean => this.#deletes.count(region.regionId) !== deletes
     // Record keys begin with the engine key, so they lie in the same region.
-    const write = { context, term, modifies, records: this.#pack(modifies), range: held.range, isRelief, isVoid }
+    const write = { context, term, modifies, records: this.#pack(modifies), range: held.range, mayUseReserve, isVoid }
     held.isDecided = true
     this.#propose(write, {
       free: () => {
         this.#running--
         for (const lock of held.memoryLocks) this.#ports.concurrency.unlock(lock)
-        this.#tellReleased(decision)
+        this.#notifyReleased(decision)
         this.#latches.release(held.latch)
       },
       done: written => { command.done(written.ok ? ok(decision.outcome) : written) },
     })
   }
 
-  #tellReleased({ released }: Decision<unknown>): void {
+  #notifyReleased({ released }: Decision<unknown>): void {
     if (released.length > 0) this.#ports.onReleased(released.map(({ key }) => key))
   }
 
@@ -229,7 +229,7 @@ export class Scheduler {
       const { region: { regionId, epoch }, term } = unsaved
       const context = { regionId, epoch, peerId: peerId(0), timeoutMs: 0 }
       const range = rangeOfKeys(modifies.map(({ key }) => key))
-      this.#propose({ context, term, modifies, records: this.#pack(modifies), range, isRelief: true }, { free, done })
+      this.#propose({ context, term, modifies, records: this.#pack(modifies), range, mayUseReserve: true }, { free, done })
     })
   }
 
@@ -251,7 +251,7 @@ export class Scheduler {
       const ended = isShared ? done : this.#repeats.share(viewed.value, range, done)
       if (ended === undefined) return free()
       for (const cf of isShared ? [Cf.Lock, Cf.Write] : [Cf.Default, Cf.Lock, Cf.Write]) this.#writer.deleteRange(cf, start, range.end)
-      const write = { context, term, modifies: [], records: this.#writer.finish(), range, isRelief: true }
+      const write = { context, term, modifies: [], records: this.#writer.finish(), range, mayUseReserve: true }
       if (!isShared) return this.#propose(write, { free, done: ended })
       let unblock: (() => void) | undefined = this.#deletes.begin(region.regionId)
       const finish: WriteEnds['done'] = result => {
@@ -262,7 +262,7 @@ export class Scheduler {
       this.#propose(write, {
         free,
         done: written => {
-          if (written.ok) store.deleteRows({ context, range, kind: 'txn', options: { term, isRelief: true } }, finish)
+          if (written.ok) store.deleteRows({ context, range, kind: 'txn', options: { term, mayUseReserve: true } }, finish)
           else finish(written)
         },
       })

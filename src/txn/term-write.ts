@@ -23,7 +23,7 @@ export interface Decided {
   readonly records: Uint8Array
   readonly range: KeyRange
   /** It finishes a transaction, so it may use the disk reserve. So may any write that stores no value, such as the prewrite of deletes. */
-  readonly isRelief: boolean
+  readonly mayUseReserve: boolean
   /** Whether a range delete has invalidated the rows that the command read. */
   readonly isVoid?: (() => boolean) | undefined
 }
@@ -76,18 +76,18 @@ export class TermWrite {
 
   #propose(): void {
     const { context, range, records, modifies, term, isVoid } = this.#write
-    const isRelief = this.#write.isRelief || !modifies.some(storesValue)
+    const mayUseReserve = this.#write.mayUseReserve || !modifies.some(storesValue)
     if (isVoid?.() === true) return this.#finish(err({ kind: 'StaleCommand' }))
     this.#isSettled = false
-    this.#store.write(context, range, records, this.#answered, { onSettled: this.#settled, term, isRelief })
+    this.#store.write(context, range, records, this.#answered, { onSettled: this.#settled, term, mayUseReserve })
   }
 
   readonly #answered = (written: Written): void => {
     if (written.ok || written.error.kind !== 'ServerIsBusy') return this.#finish(written)
     // The write was not admitted and the latches are still held, so it is still valid and can be retried.
     this.#patientUntilMs ??= this.#patience.end()
-    this.#patience.wait(this.#patientUntilMs, hasRoom => {
-      if (hasRoom) this.#propose()
+    this.#patience.wait(this.#patientUntilMs, hasCapacity => {
+      if (hasCapacity) this.#propose()
       else this.#finish(written)
     })
   }

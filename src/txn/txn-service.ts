@@ -268,21 +268,21 @@ class TxnService {
 
   run<Request extends { readonly context: RequestContext }, Value>(
     action: Action<Request, Value>, request: Request, keys: readonly Uint8Array[], rpc: RpcHandlerContext, done: Done<Value>,
-    isRelief = false, adapt?: Adapt<Request>, isWoken = false,
+    mayUseReserve = false, adapt?: Adapt<Request>, isWoken = false,
   ): void {
     const refusal: RequestError | undefined = checkKeys(keys, rpc.isUnpaged === true ? unpagedKeysMax : undefined)
     if (refusal !== undefined) return done(err(refusal))
     const { context } = request
     this.inTime(latestTsOf(action, request), done, () => {
-      this.#scheduler.run({ action, request, context, untilMs: deadlineOf(context, rpc), isRelief, isWoken, done, adapt })
+      this.#scheduler.run({ action, request, context, untilMs: deadlineOf(context, rpc), mayUseReserve, isWoken, done, adapt })
     })
   }
 
   plain<Request extends { readonly context: RequestContext }>(
     action: Action<Request, undefined>, request: Request, keys: readonly Uint8Array[], respond: RespondErrors, rpc: RpcHandlerContext,
-    isRelief = false,
+    mayUseReserve = false,
   ): void {
-    this.run(action, request, keys, rpc, toldErrors(respond), isRelief)
+    this.run(action, request, keys, rpc, toldErrors(respond), mayUseReserve)
   }
 
   write<Request extends Requests['KvPrewrite' | 'KvFlush'], Value>(

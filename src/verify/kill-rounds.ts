@@ -9,8 +9,8 @@ import { seededRandom } from './random.js'
 import { registerClient } from './register-run.js'
 import { runRegister } from './register-workload.js'
 import { Survival } from './survival.js'
-import { judge } from './verdict.js'
-import type { Judgement } from './verdict.js'
+import { assess } from './verdict.js'
+import type { Conclusion } from './verdict.js'
 import { classify, patienceMs, sleep } from './waiting.js'
 
 export interface KillRoundsOptions {
@@ -26,7 +26,7 @@ export interface KillRoundsOptions {
   readonly onProgress?: (done: number, text: string) => void
 }
 
-export interface KillRounds extends Judgement {
+export interface KillRounds extends Conclusion {
   readonly rounds: number
   readonly acknowledged: number
   readonly unknown: number
@@ -144,12 +144,12 @@ export class KillRoundsRun {
     const operations = { ...this.#totals, ok: this.#totals.ok + acknowledged.length }
     const sorted = [...this.#recoveries].sort((left, right) => left - right)
     const at = (part: number): number => Math.round(sorted[Math.min(sorted.length - 1, Math.floor(sorted.length * part))] ?? 0)
-    const judgement = judge({
+    const conclusion = assess({
       violations: this.#violations, undecided: this.#undecided, operations, okMin: this.#faults.length * 5,
       faultsWanted: this.#options.targets, faults: this.#faults,
     })
     return {
-      ...judgement, rounds: this.#faults.length, acknowledged: acknowledged.length, unknown, refused: refused.length,
+      ...conclusion, rounds: this.#faults.length, acknowledged: acknowledged.length, unknown, refused: refused.length,
       registerOperations: this.#totals.ok, faults: this.#faults, seconds,
       recoveryMs: { median: at(0.5), p99: at(0.99), max: at(1) },
     }

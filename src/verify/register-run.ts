@@ -10,8 +10,8 @@ import type { ProcessCluster } from './process-cluster.js'
 import { seededRandom } from './random.js'
 import { runRegister } from './register-workload.js'
 import type { RegisterClient, RegisterTotals } from './register-workload.js'
-import { judge } from './verdict.js'
-import type { Judgement } from './verdict.js'
+import { assess } from './verdict.js'
+import type { Conclusion } from './verdict.js'
 import { openTxnClient } from './transactions/open.js'
 import { classifyTxn, registerOverTxns } from './transactions/register-client.js'
 import { engineKeyOf as engineKeyOfTxn } from './transactions/txn-keys.js'
@@ -43,7 +43,7 @@ export interface RegisterRunOptions extends RunOptions {
   readonly hasTransactions?: boolean
 }
 
-export interface RegisterRun extends Judgement {
+export interface RegisterRun extends Conclusion {
   readonly operations: RegisterTotals
   readonly faults: readonly FaultReport[]
   readonly check: RegisterVerdict
@@ -157,12 +157,12 @@ function conclude(options: RegisterRunOptions, lines: readonly HistoryLine[], se
   const { operations, faults, broken } = seen
   const check = checkRegister(lines)
   const crashes = options.cluster?.crashes.map(crash => crash.text) ?? []
-  const judgement = judge({
+  const conclusion = assess({
     violations: [...check.findings.filter(one => one.kind === 'violation').map(one => one.text), ...broken, ...crashes],
     undecided: check.findings.filter(one => one.kind === 'unknown').map(one => one.text),
     operations, okMin: Math.ceil(options.okPerSecondMin * Math.min(options.seconds, seconds)), faultsWanted: options.faults, faults,
   })
-  return { ...judgement, operations, faults, check, seconds, longestGapMs: longestGap(lines) }
+  return { ...conclusion, operations, faults, check, seconds, longestGapMs: longestGap(lines) }
 }
 
 function longestGap(lines: readonly HistoryLine[]): number {

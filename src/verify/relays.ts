@@ -42,7 +42,7 @@ export class Relays {
   readonly #ports = new RelayPorts()
   #side: readonly Island[] = []
   #disturbed: { readonly island: Island | 'all'; readonly kind: Disturbance; readonly random: () => number } | undefined
-  #hasBitten = false
+  #hadEffect = false
   /** Callbacks that resume the halted streams. */
   readonly #halted: (() => void)[] = []
 
@@ -64,16 +64,16 @@ export class Relays {
   disturb(island: Island | 'all', kind: Disturbance, random: () => number): void { this.#disturbed = { island, kind, random } }
 
   /** True if any data was delayed or any connection broken since the last `heal`. */
-  get hasBitten(): boolean { return this.#hasBitten || this.#halted.length > 0 }
+  get hadEffect(): boolean { return this.#hadEffect || this.#halted.length > 0 }
 
-  /** @returns `hasBitten` */
+  /** @returns `hadEffect` */
   heal(): boolean {
-    const { hasBitten } = this
+    const { hadEffect } = this
     this.#side = []
     this.#disturbed = undefined
-    this.#hasBitten = false
+    this.#hadEffect = false
     for (const goOn of this.#halted.splice(0)) goOn()
-    return hasBitten
+    return hadEffect
   }
 
   close(): void { this.#ports.close() }
@@ -99,7 +99,7 @@ export class Relays {
     const isHit = island === 'all' || passage.to === island.address || passage.from === island.nodeId
     const draw = random()
     if (!isHit || (kind === 'loss' && draw >= breakChance + stallChance)) return await write(target, bytes)
-    this.#hasBitten = true
+    this.#hadEffect = true
     const early = kind === 'half-frames' ? Math.floor(random() * bytes.length) : 0
     await write(target, bytes.subarray(0, early))
     if (kind === 'delay' || draw >= breakChance) {

@@ -7,11 +7,11 @@ import { faultsMeanwhile } from './register-run.js'
 import type { RunOptions } from './register-run.js'
 import type { RegisterTotals } from './register-workload.js'
 import { RecordedHistory } from './txn-run.js'
-import { judge } from './verdict.js'
-import type { Judgement } from './verdict.js'
+import { assess } from './verdict.js'
+import type { Conclusion } from './verdict.js'
 import { patienceMs, sleep } from './waiting.js'
 
-export interface TimestampsRun extends Judgement {
+export interface TimestampsRun extends Conclusion {
   readonly operations: RegisterTotals
   readonly faults: readonly FaultReport[]
 }
@@ -40,11 +40,11 @@ export async function runTimestampsCheck(options: RunOptions): Promise<Timestamp
     await Promise.all(callers)
     const crashes = options.cluster?.crashes.map(crash => crash.text) ?? []
     const findings = checkTimestamps(recorder.lines.filter(({ process: who }) => who !== 'nemesis'))
-    const judgement = judge({
+    const conclusion = assess({
       violations: [...findings.map(one => one.text), ...crashes], undecided: [], operations: history.totals,
       okMin: options.okPerSecondMin * options.seconds, faultsWanted: options.faults, faults,
     })
-    return { ...judgement, operations: history.totals, faults }
+    return { ...conclusion, operations: history.totals, faults }
   } finally {
     recorder.close()
     for (const connection of connections) connection.close()

@@ -90,7 +90,7 @@ export class TsoNemesis {
     const { memberId, peerUrls } = await waitFor('the members of PD', patienceMs, async () =>
       (await pd.getMembers()).find(member => member.name === `pd-${leader.index}`))
     cluster.relays.isolate({ address: new URL(peerUrls[0]!).host, nodeId: memberId })
-    await waitFor('bytes that are held up', patienceMs, () => cluster.relays.hasBitten || undefined)
+    await waitFor('bytes that are held up', patienceMs, () => cluster.relays.hadEffect || undefined)
     return await waitFor('another leader of PD', patienceMs, async () =>
       (await pd.getMembers()).some(member => member.isLeader && member.memberId !== memberId) || undefined)
   }

@@ -10,8 +10,8 @@ import type { RegisterTotals } from './register-workload.js'
 import { RecordedHistory } from './txn-run.js'
 import { tsoFaultKinds, TsoNemesis } from './tso-nemesis.js'
 import type { TsoFault } from './tso-nemesis.js'
-import { judge } from './verdict.js'
-import type { Judgement } from './verdict.js'
+import { assess } from './verdict.js'
+import type { Conclusion } from './verdict.js'
 import { patienceMs, sleep, waitFor } from './waiting.js'
 
 export interface TsoRunOptions {
@@ -24,7 +24,7 @@ export interface TsoRunOptions {
   readonly onProgress?: (text: string) => void
 }
 
-export interface TsoRun extends Judgement {
+export interface TsoRun extends Conclusion {
   readonly operations: RegisterTotals
   readonly faults: readonly TsoFault[]
   /** Per kind of fault, the time until timestamps were served again. */
@@ -75,8 +75,8 @@ export async function runTsoCheck({ cluster, rounds, seed, historyPath, onProgre
   for (const connection of connections) connection.close()
   const violations = [...[...checkTimestamps(recorder.lines), ...cluster.crashes].map(one => one.text), ...broken]
   const operations = history.totals
-  const judgement = judge({ violations, undecided: [], operations, okMin: okPerRound, faultsWanted: tsoFaultKinds, faults })
-  return { ...judgement, operations, faults, back: timesBack(faults) }
+  const conclusion = assess({ violations, undecided: [], operations, okMin: okPerRound, faultsWanted: tsoFaultKinds, faults })
+  return { ...conclusion, operations, faults, back: timesBack(faults) }
 }
 
 /**

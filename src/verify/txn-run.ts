@@ -19,14 +19,14 @@ import { SkewWorkload } from './transactions/skew-workload.js'
 import { engineKeyOf } from './transactions/txn-keys.js'
 import { AppendWorkload, BankWorkload } from './transactions/workloads.js'
 import type { TxnHistory, Workload } from './transactions/workloads.js'
-import { judge } from './verdict.js'
-import type { Judgement } from './verdict.js'
+import { assess } from './verdict.js'
+import type { Conclusion } from './verdict.js'
 import { patienceMs, sleep, waitFor } from './waiting.js'
 import { WatchCheck } from './watch-check.js'
 
 export interface TxnRunOptions extends RunOptions { readonly workload: 'append' | 'bank' | 'skew' }
 
-export interface TxnRun extends Judgement {
+export interface TxnRun extends Conclusion {
   readonly operations: RegisterTotals
   readonly faults: readonly FaultReport[]
   readonly seconds: number
@@ -104,8 +104,8 @@ export async function runTxnCheck(options: TxnRunOptions): Promise<TxnRun> {
     broken.push(...await watch.finish(), ...await past.finish())
     const firstFaultMs = faults[0]?.struckAtMs ?? startMs + seconds * 1_000
     const perSecond = okBefore(recorder, firstFaultMs) / Math.max(0.001, (firstFaultMs - startMs) / 1_000)
-    const judgement = conclude(options, recorder, history.totals, faults, broken, seconds)
-    return { ...judgement, operations: history.totals, faults, seconds, perSecond, versionsWatched: watch.changes.length,
+    const conclusion = conclude(options, recorder, history.totals, faults, broken, seconds)
+    return { ...conclusion, operations: history.totals, faults, seconds, perSecond, versionsWatched: watch.changes.length,
       heardAfter: watch.delays(recorder.lines), pastReads: past.totals }
   } finally {
     recorder.close()
@@ -134,16 +134,16 @@ function okBefore(recorder: HistoryRecorder, untilMs: number): number {
 }
 
 function conclude(options: TxnRunOptions, { lines }: HistoryRecorder, operations: RegisterTotals, faults: readonly FaultReport[],
-  broken: readonly string[], seconds: number): Judgement & Pick<TxnRun, 'writeSkews'> {
+  broken: readonly string[], seconds: number): Conclusion & Pick<TxnRun, 'writeSkews'> {
   const calls = lines.filter(({ process: who }) => who !== 'nemesis')
   const findings: readonly Finding[] = options.workload === 'bank' ? checkBank(calls, { accounts: keysOf(options), balance })
     : [...checkListAppend(calls).findings, ...checkExactReads(calls)]
   const crashes = options.cluster?.crashes.map(crash => crash.text) ?? []
   const writeSkews = options.workload === 'skew' ? countWriteSkews(calls) : undefined
-  const judgement = judge({
+  const conclusion = assess({
     violations: [...findings.map(one => one.text), ...broken, ...crashes], operations,
     undecided: writeSkews === 0 ? ['no write skew was seen: too few transactions overlapped'] : [],
     okMin: Math.ceil(options.okPerSecondMin * Math.min(options.seconds, seconds)), faultsWanted: options.faults, faults,
   })
-  return { ...judgement, ...(writeSkews !== undefined && { writeSkews }) }
+  return { ...conclusion, ...(writeSkews !== undefined && { writeSkews }) }
 }

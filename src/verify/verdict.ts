@@ -5,7 +5,7 @@ import type { TsoFault } from './tso-nemesis.js'
 /** `void`: the run is inconclusive, because too little happened. */
 export type Verdict = 'passed' | 'failed' | 'void'
 
-export interface Judgement {
+export interface Conclusion {
   readonly verdict: Verdict
   readonly reasons: readonly string[]
 }
@@ -25,7 +25,7 @@ export interface Evidence {
 }
 
 /** Pure. A violation fails even a run that would otherwise be void. */
-export function judge(evidence: Evidence): Judgement {
+export function assess(evidence: Evidence): Conclusion {
   const { violations, undecided, operations, okMin, faultsWanted, faults } = evidence
   if (violations.length > 0) return { verdict: 'failed', reasons: violations }
   const reasons: string[] = [...undecided]

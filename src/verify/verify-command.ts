@@ -25,7 +25,7 @@ import { settableClocks, tsoFaultKinds } from './tso-nemesis.js'
 import { runTsoCheck } from './tso-run.js'
 import { runTxnCheck } from './txn-run.js'
 import { exitCodeOf } from './verdict.js'
-import type { Judgement } from './verdict.js'
+import type { Conclusion } from './verdict.js'
 
 interface CommonFlags {
   readonly seed?: number
@@ -312,7 +312,7 @@ async function withCluster<T>(
   let isGood = false
   try {
     const result = await run(cluster)
-    isGood = (result as Judgement).verdict !== 'failed'
+    isGood = (result as Conclusion).verdict !== 'failed'
     return result
   } finally {
     await cluster.close()
@@ -321,7 +321,7 @@ async function withCluster<T>(
   }
 }
 
-function conclude(what: string, run: Judgement, flags: CommonFlags, seed: number, facts: object, lines: readonly string[]): number {
+function conclude(what: string, run: Conclusion, flags: CommonFlags, seed: number, facts: object, lines: readonly string[]): number {
   const replay = `karst verify ${replayFlags(seed)}`
   const { verdict, reasons } = run
   if (flags.json === true) printJson({ ...facts, verdict, reasons, seed, replay, ...(flags.history && { history: flags.history }) })

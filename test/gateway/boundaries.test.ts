@@ -1,6 +1,6 @@
 /** What TiKV's clients see of regions on the standard port of a default cluster. The tests build on each other. */
 import t from 'tap'
-import { boundaryMistake, txnBoundaryMistake, txnBoundaryOf } from '../../src/common/boundary.js'
+import { validateBoundary, validateTxnBoundary, txnBoundaryOf } from '../../src/common/boundary.js'
 import { compareBytes, emptyBytes } from '../../src/common/bytes.js'
 import { decodeBytes, encodeBytes } from '../../src/common/memcomparable.js'
 import { BareKeys } from '../../src/gateway/keys/v1-keys.js'
@@ -67,11 +67,11 @@ await t.test('a repaired boundary can be decoded, and has the same transactional
   fc.assert(fc.property(fc.oneof(key, key.map(encodeBytes)), key.filter(one => one.length > 0), (seen, other) => {
     const [before, row] = [view.boundary(seen), view.boundary(encodeBytes(other))]
     const after = txnBoundaryOf(before)
-    return (txnBoundaryMistake(before) === undefined) === isDecodable(seen) && isDecodable(view.region({ startKey: after })!.startKey!)
+    return (validateTxnBoundary(before) === undefined) === isDecodable(seen) && isDecodable(view.region({ startKey: after })!.startKey!)
       && compareBytes(row, before) < 0 === compareBytes(row, after) < 0
   }), { numRuns: 500 })
-  t.equal(boundaryMistake(txnBoundaryOf(view.boundary(Buffer.alloc(8_192, 0xff)))), undefined, 'the longest key stays a key')
-  t.equal(txnBoundaryMistake(encoded('x\0\0\0m')), undefined, 'other views are not concerned')
+  t.equal(validateBoundary(txnBoundaryOf(view.boundary(Buffer.alloc(8_192, 0xff)))), undefined, 'the longest key stays a key')
+  t.equal(validateTxnBoundary(encoded('x\0\0\0m')), undefined, 'other views are not concerned')
 })
 
 await t.test('without transactional data, regions split at raw keys', async t => {

@@ -1,5 +1,5 @@
 import t from 'tap'
-import { boundaryMistake } from '../../src/common/boundary.js'
+import { validateBoundary } from '../../src/common/boundary.js'
 import { compareBytes, emptyBytes, equalBytes, toHex, utf8 } from '../../src/common/bytes.js'
 import { decodeBytes, encodeBytes } from '../../src/common/memcomparable.js'
 import { afterKey } from '../../src/common/key-range.js'
@@ -108,7 +108,7 @@ t.test('any bytes may be a boundary: the first key behind it is found', async t 
 })
 
 t.test('regions meet where a key can be', async t => {
-  const at = (wire: number[]): string | undefined => boundaryMistake(encodeBytes(Uint8Array.from(wire)))
+  const at = (wire: number[]): string | undefined => validateBoundary(encodeBytes(Uint8Array.from(wire)))
   for (const good of [[0x72, 0, 0, 0], [0x72, 255, 255, 255], [0x78, 0, 0, 1, 9], [0x72, 0, 0, 0, ...new Array<number>(8192).fill(255)]]) {
     t.equal(at(good), undefined)
   }
@@ -116,6 +116,6 @@ t.test('regions meet where a key can be', async t => {
     t.type(at(bad), 'string')
   }
   for (const bytes of [[], [0x72, 0, 0, 0, 0x61], [0x72, 0, 0, 0, 1, 0, 0, 0, 0xfb], [0x72, 0, 0, 0, 0, 0, 0, 0, 0xfb, 0]]) {
-    t.type(boundaryMistake(Uint8Array.from(bytes)), 'string')
+    t.type(validateBoundary(Uint8Array.from(bytes)), 'string')
   }
 })

@@ -13,9 +13,9 @@ import { RegionTree } from '../../src/pd/core/region-tree.js'
 import { campaignTransferContext, entry, message } from '../../src/raft/message.js'
 import { EntryType, MessageType } from '../../src/raft/types.js'
 import type { ConfState, Entry } from '../../src/raft/types.js'
-import { routeMistake } from '../../src/sim/cluster/pd-audit.js'
+import { checkRoutes } from '../../src/sim/cluster/pd-audit.js'
 import { Times } from '../../src/sim/cluster/times.js'
-import { RegionAudit, tilingMistake } from '../../src/sim/cluster/region-audit.js'
+import { RegionAudit, checkTiling } from '../../src/sim/cluster/region-audit.js'
 import { OracleFailure } from '../../src/sim/failure.js'
 import { SimHistory } from '../../src/sim/history.js'
 import { LeaseWatch } from '../../src/sim/oracles/leases.js'
@@ -283,11 +283,11 @@ t.test('regions', async t => {
   await t.test('PD routes to the leaders', async t => {
     const tree = new RegionTree()
     const leader = { region: whole, peerId: peerId(11) }
-    t.type(routeMistake(tree, [leader]), 'string')
+    t.type(checkRoutes(tree, [leader]), 'string')
     tree.putRegion(whole, leader.peerId)
-    t.equal(routeMistake(tree, [leader]), undefined)
-    t.type(routeMistake(tree, [{ ...leader, peerId: peerId(12) }]), 'string')
-    t.type(routeMistake(tree, [{ ...leader, region: regionOf(1, ['', ''], 2, peers) }]), 'string')
+    t.equal(checkRoutes(tree, [leader]), undefined)
+    t.type(checkRoutes(tree, [{ ...leader, peerId: peerId(12) }]), 'string')
+    t.type(checkRoutes(tree, [{ ...leader, region: regionOf(1, ['', ''], 2, peers) }]), 'string')
   })
   await t.test('ranges do not overlap', async t => {
     const audit = new RegionAudit()
@@ -297,11 +297,11 @@ t.test('regions', async t => {
     breaks(t, 'regions of one version do not overlap', () => { audit.look('c', engineWith([[regionOf(3, ['l', 'n'], 2, [[31, 3]]), 6]])) })
     breaks(t, 'ranges on one store do not overlap', () => { audit.look('c', engineWith([[whole, 7], [left, 6]])) })
   })
-  t.equal(tilingMistake([regionOf(1, ['m', ''], 1, []), regionOf(2, ['', 'm'], 1, [])]), undefined)
+  t.equal(checkTiling([regionOf(1, ['m', ''], 1, []), regionOf(2, ['', 'm'], 1, [])]), undefined)
   for (const wrong of [
     [regionOf(1, ['m', ''], 1, [])], [regionOf(1, ['', 'm'], 1, [])], [],
     [regionOf(1, ['', 'm'], 1, []), regionOf(2, ['n', ''], 1, [])], [regionOf(1, ['', ''], 1, []), regionOf(2, ['m', ''], 1, [])],
-  ]) t.type(tilingMistake(wrong), 'string')
+  ]) t.type(checkTiling(wrong), 'string')
 })
 
 t.test('clients', async t => {

@@ -1,6 +1,6 @@
 // What operators ask of a store: which boundaries regions may have, and what an answer promises.
 import t from 'tap'
-import { boundaryMistake } from '../../src/common/boundary.js'
+import { validateBoundary } from '../../src/common/boundary.js'
 import { utf8 } from '../../src/common/bytes.js'
 import type { ServerError } from '../../src/common/errors.js'
 import { peerId, regionId } from '../../src/common/ids.js'
@@ -24,7 +24,7 @@ const kindOf = (outcome: { result?: Answer }): string | undefined =>
 
 t.test('regions meet where a key can be, whoever asks', t => {
   const cluster = new StoreCluster(3)
-  cluster.boundaryMistake = boundaryMistake
+  cluster.validateBoundary = validateBoundary
   cluster.bootstrap(3)
   const leader = cluster.elect()
   for (const bad of [utf8('m'), engineKeyOf(utf8('m')), engineKeyOf(utf8('s')), engineKeyOf(utf8('rr')), engineKeyOf(new Uint8Array(9_000).fill(0x72))]) {

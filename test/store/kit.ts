@@ -79,7 +79,7 @@ export class StoreCluster implements Pick<StorePd, 'askSplit'> {
   availableBytes = 1e9
   /** What decides conditional operations on a machine; to try a wrong one. */
   evaluatorOf: (machine: Machine) => ApplyEvaluator = () => rawEvaluator
-  boundaryMistake: ((key: Uint8Array) => string | undefined) | undefined
+  validateBoundary: ((key: Uint8Array) => string | undefined) | undefined
   boundaryOf: (row: Uint8Array) => Uint8Array | undefined = row => row
   nextId = 1_000
   /** What is on in the cluster. */
@@ -125,7 +125,7 @@ export class StoreCluster implements Pick<StorePd, 'askSplit'> {
       bulkChannel: to => this.#channel(machine, to),
       onFatal: error => { this.fatal.push(`store ${machine.id}: ${error.stack ?? error.message}`) },
       diskSpace: () => ({ capacityBytes: 1e9, availableBytes: this.availableBytes }),
-      boundaryMistake: key => this.boundaryMistake?.(key), boundaryOf: row => this.boundaryOf(row),
+      validateBoundary: key => this.validateBoundary?.(key), boundaryOf: row => this.boundaryOf(row),
     })
     machine.store = store
     if (first !== undefined) store.bootstrapRegion(first)

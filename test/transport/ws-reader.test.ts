@@ -22,12 +22,12 @@ function wsFrame(opcode: number, payload: Uint8Array, isLast = true): Uint8Array
 class Heard {
   readonly frames: Uint8Array[] = []
   readonly words: string[] = []
-  isDeaf = false
+  isDiscarding = false
   readonly reader = new MessageReader({
     onFrames: bytes => { this.frames.push(bytes) },
     onPing: payload => { this.words.push(`ping ${toHex(payload)}`) },
     onCloseFrame: (code, reason) => { this.words.push(`close ${code} ${reason}`) },
-    get isDeaf() { return false },
+    get isDiscarding() { return false },
   })
 
   /** @param sizes  of the reads, over and over */

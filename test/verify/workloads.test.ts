@@ -12,7 +12,7 @@ import { seededRandom } from '../../src/verify/random.js'
 import { runRegister } from '../../src/verify/register-workload.js'
 import type { RegisterClient } from '../../src/verify/register-workload.js'
 import { Survival } from '../../src/verify/survival.js'
-import { exitCodeOf, judge } from '../../src/verify/verdict.js'
+import { exitCodeOf, assess } from '../../src/verify/verdict.js'
 import type { Evidence } from '../../src/verify/verdict.js'
 import { classify, sleep, waitFor } from '../../src/verify/waiting.js'
 
@@ -141,7 +141,7 @@ t.test('verdict: too little of anything is void, a violation always counts', asy
     violations: [], undecided: [], operations: { ok: 100, fail: 1, info: 1 }, okMin: 100, faultsWanted: ['kill'],
     faults: [{ kind: 'kill', nodes: ['store-1'], bit: false, struckAtMs: 0 }, { kind: 'kill', nodes: ['store-1'], bit: true, struckAtMs: 0 }],
   }
-  const verdict = (change: Partial<Evidence>): string => judge({ ...good, ...change }).verdict
+  const verdict = (change: Partial<Evidence>): string => assess({ ...good, ...change }).verdict
   t.equal(verdict({}), 'passed')
   t.equal(verdict({ operations: { ok: 99, fail: 0, info: 0 } }), 'void')
   t.equal(verdict({ faults: [] }), 'void')
@@ -149,7 +149,7 @@ t.test('verdict: too little of anything is void, a violation always counts', asy
   t.equal(verdict({ faultsWanted: ['kill', 'pause'] }), 'void')
   t.equal(verdict({ undecided: ['gave up'] }), 'void')
   t.equal(verdict({ violations: ['lost'], faults: [], undecided: ['gave up'] }), 'failed')
-  t.match(judge({ ...good, faults: [] }).reasons, [/kill never happened/])
+  t.match(assess({ ...good, faults: [] }).reasons, [/kill never happened/])
   t.same(exitCodeOf, { passed: 0, failed: 1, void: 3 })
 })
 

@@ -35,7 +35,7 @@ export interface LockOwner {
   /** Returns a value once the transaction has ended. No more locks are then taken, and those in flight are released. */
   readonly end: () => TxnEnd | undefined
   /** Throws if the transaction cannot hold these locks and their values. */
-  readonly checkRoom: (locks: readonly TakenLock[]) => void
+  readonly checkCapacity: (locks: readonly TakenLock[]) => void
 }
 
 interface LockParts { readonly calls: TxnCalls; readonly resolver: LockResolver; readonly background: Background }
@@ -84,7 +84,7 @@ export class PessimisticLocks {
     const met: Met = { living: undefined }
     try {
       await this.#rounds(keyLocks, primary, wait, taken, met)
-      this.#owner.checkRoom(taken)
+      this.#owner.checkCapacity(taken)
       return taken
     } catch (error) {
       // This includes the locks whose response was lost.

@@ -248,7 +248,7 @@ export class Transaction {
     if (keys.length === 0) return
     const ttlMs = this.#ttlMs(pessimisticTtlMs)
     const locks = this.#locks ??= new PessimisticLocks(this.#services, {
-      startTs, startedAtMs: this.#startedAtMs, ttlMs, end: () => this.#left, checkRoom: taken => { this.#buffer.checkRoom(taken) },
+      startTs, startedAtMs: this.#startedAtMs, ttlMs, end: () => this.#left, checkCapacity: taken => { this.#buffer.checkCapacity(taken) },
     })
     if (this.#kept !== undefined) return this.#takeAll(locks, keys, this.#kept.primary, wait)
     const [primary, ...others] = keys as [Uint8Array]

@@ -88,7 +88,7 @@ export class WriteBuffer {
   }
 
   /** @throws LimitExceededError if recording these locks would exceed txnBytesMax */
-  checkRoom(locks: readonly TakenLock[]): void {
+  checkCapacity(locks: readonly TakenLock[]): void {
     const bytes = locks.reduce((sum, lock) => this.get(lock.key) === undefined ? sum + bytesOf(lock) : sum, this.#bytes)
     if (bytes > txnBytesMax) throw new LimitExceededError('txnBytesMax', bytes, txnBytesMax)
   }

@@ -72,7 +72,7 @@ export const regionQueries = (pd: PdClient, port: Port): Queries => ({
     return { header, regions, regionMetas, leaders: regions.map(({ leader = {} }) => leader) }
   }),
   BatchScanRegions: pdCall(pd, async ({ ranges, limit, containAllKeyRange }, header) => {
-    const mistake = rangesMistake(ranges)
+    const mistake = validateRanges(ranges)
     if (mistake !== undefined) return { header: refusedHeader(pd.clusterId, 'UNKNOWN', `invalid key range, ${mistake}`) }
     const routes = new Map<RegionId, RegionRoute>()
     const regionsMax = limit > 0 ? limit : Infinity
@@ -93,7 +93,7 @@ export const regionQueries = (pd: PdClient, port: Port): Queries => ({
   }),
 })
 
-function rangesMistake(ranges: readonly Range[]): string | undefined {
+function validateRanges(ranges: readonly Range[]): string | undefined {
   for (const [at, { startKey, endKey }] of ranges.entries()) {
     if (at > 0 && compareBytes(startKey, ranges[at - 1]!.endKey) < 0) return `ranges overlapped at range ${at}: sort and merge them`
     if (endKey.length > 0 && compareBytes(startKey, endKey) > 0) return `start key > end key in range ${at}`

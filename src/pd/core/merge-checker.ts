@@ -61,7 +61,7 @@ function hasSettledRoles(region: RegionRecord, rules: MergeBounds['rules']): boo
  * The reason why a merge, automatic or manual, is impossible now; undefined if it is possible.
  * @param isMoving  the source's replicas are being moved to the target's stores
  */
-export function mergeMistake(
+export function validateMerge(
   source: RegionRecord, target: RegionRecord | undefined, rules: MergeBounds['rules'], isMoving = false,
 ): string | undefined {
   if (target === undefined) return 'PD does not know the region to merge into'
@@ -118,7 +118,7 @@ export function targetFor(
     target.approximateBytes + source.approximateBytes > bytesMax || target.approximateKeys + source.approximateKeys > bounds.keys
   const reasons: string[] = []
   const able = neighbours.filter(target => {
-    const reason = mergeMistake(source, target, bounds.rules)
+    const reason = validateMerge(source, target, bounds.rules)
       ?? (target.term === 0 ? `region ${target.regionId} has not reported yet` : undefined)
       ?? (isTooLarge(target) ? `region ${target.regionId} is too large to be the target` : undefined)
     if (reason !== undefined) reasons.push(reason)

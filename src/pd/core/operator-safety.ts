@@ -1,4 +1,4 @@
-import { boundaryMistake } from '../../common/boundary.js'
+import { validateBoundary } from '../../common/boundary.js'
 import { compareBytes } from '../../common/bytes.js'
 import { noStoreText } from '../../common/error-text.js'
 import type { ServerError } from '../../common/errors.js'
@@ -54,7 +54,7 @@ function splitRefusal(keys: readonly Uint8Array[], record: RegionRecord): Server
   let before = startKey
   for (const key of keys) {
     // The store that splits checks the cluster feature.
-    const mistake = boundaryMistake(key, true)
+    const mistake = validateBoundary(key, true)
     if (mistake !== undefined) return invalid(`a split key is not a valid region boundary: ${mistake}`)
     if (!regionContains(region, key)) return { kind: 'KeyNotInRegion', regionId, key, startKey, endKey }
     if (compareBytes(key, before) <= 0) return invalid('split keys must ascend, and must not be the start of the region')

@@ -49,7 +49,7 @@ export class Operators {
   constructor(readonly config: Pick<OperatorConfig, 'operatorTimeoutMs' | 'replicaScheduleLimit'>) {}
 
   get size(): number { return this.#pending.size }
-  get checkerHasRoom(): boolean { return this.#bySource.checker < this.config.replicaScheduleLimit }
+  get checkerHasSlot(): boolean { return this.#bySource.checker < this.config.replicaScheduleLimit }
 
   countOf(source: OperatorSource): number { return this.#bySource[source] }
 

@@ -7,7 +7,7 @@ import { peerViewOf } from './peer-view.js'
 import type { PeerView } from './peer-view.js'
 import type { RegionRecord } from './region-record.js'
 import { constraintsText, isTogether, matches } from './rules/constraints.js'
-import { fitRegion, labelsOf, leaderMisfit, nearnessOf } from './rules/fit.js'
+import { fitRegion, labelsOf, leaderPenalty, nearnessOf } from './rules/fit.js'
 import type { FitCase } from './rules/fit.js'
 import { Layout } from './rules/layout.js'
 import type { KeyRules } from './rules/layout.js'
@@ -88,21 +88,21 @@ export function leaderRefusal(region: RegionRecord, to: PeerRef, stores?: Stores
   const state = stores.get(to.storeId)?.meta.state
   if (state !== 'up') return `store ${to.storeId} is ${state ?? 'not known'}`
   const of = caseOf(region, stores, config)
-  const misfitOf = (id: number): number => {
+  const penaltyOf = (id: number): number => {
     const view = of.peers.find(({ peer }) => peer.peerId === id)
-    return view === undefined ? Infinity : leaderMisfit(view, of)
+    return view === undefined ? Infinity : leaderPenalty(view, of)
   }
-  return misfitOf(to.peerId) > misfitOf(region.leaderId) ? `store ${to.storeId} should not lead: ${leaderText(of.rules)}` : undefined
+  return penaltyOf(to.peerId) > penaltyOf(region.leaderId) ? `store ${to.storeId} should not lead: ${leaderText(of.rules)}` : undefined
 }
 
 /**
  * How badly each replica's store fits the rules as the leader; 0 if it fits. PD and the stores both rank by it. A replica in a joint
  * change counts with its new role.
  */
-export function leaderMisfits(replicas: readonly PeerRef[], rules: KeyRules, stores: Stores): ReadonlyMap<StoreId, number> {
+export function leaderPenalties(replicas: readonly PeerRef[], rules: KeyRules, stores: Stores): ReadonlyMap<StoreId, number> {
   const peers = replicas.map((peer): PeerView =>
     ({ peer: { ...peer, role: keepsVote(peer) ? 'voter' : 'learner' }, isLost: false, isHealthy: true, isPending: false, isLeader: false }))
-  return new Map(peers.map(view => [view.peer.storeId, leaderMisfit(view, { peers, rules, stores, config: { lowSpaceRatio: 1 } })]))
+  return new Map(peers.map(view => [view.peer.storeId, leaderPenalty(view, { peers, rules, stores, config: { lowSpaceRatio: 1 } })]))
 }
 
 /** How many location labels a store shares with the other replicas' stores, starting with the most general. */

@@ -42,17 +42,17 @@ export class RegionFeed {
     let { sequence, copyFrom } = isKnown ? asked : { sequence: this.#sequence, copyFrom: emptyBytes }
     const page: RegionRecord[] = []
     let bytes = 0
-    const hasRoom = (): boolean => page.length < pageRegionsMax && bytes < pageKeyBytesMax
+    const hasCapacity = (): boolean => page.length < pageRegionsMax && bytes < pageKeyBytesMax
     const add = (record: RegionRecord | undefined): void => {
       if (record === undefined) return
       page.push(record)
       bytes += record.start.length + record.end.length
     }
-    while (sequence < this.#sequence && hasRoom()) add(tree.byId(this.#changed[sequence++ % changesMax]!))
+    while (sequence < this.#sequence && hasCapacity()) add(tree.byId(this.#changed[sequence++ % changesMax]!))
     if (copyFrom !== undefined) {
       const rest = tree.scan(copyFrom, emptyBytes, pageRegionsMax + 1)
       let at = 0
-      while (at < rest.length && hasRoom()) add(rest[at++])
+      while (at < rest.length && hasCapacity()) add(rest[at++])
       copyFrom = at < rest.length ? keyBytes(rest[at]!.start) : undefined
     }
     return { term: this.#term, sequence, behind: this.#sequence - sequence, copyFrom, beats: page.flatMap(heartbeatOf) }

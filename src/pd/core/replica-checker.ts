@@ -7,12 +7,12 @@ import { leaderText, rulesOf, sharedLabels } from './placement.js'
 import type { PlacementConfig, PlacementRules } from './placement.js'
 import type { RegionRecord } from './region-record.js'
 import { constraintsText, isTogether, matches } from './rules/constraints.js'
-import { fitRegion, labelsOf, leaderMisfit, nearnessOf, serves } from './rules/fit.js'
+import { fitRegion, labelsOf, leaderPenalty, nearnessOf, serves } from './rules/fit.js'
 import type { FitCase, RegionFit } from './rules/fit.js'
 import { isVoting, ruleName } from './rules/rule.js'
 import type { PlacementRule } from './rules/rule.js'
 import type { StoreLiveness } from './store-liveness.js'
-import { hasRoomFor, isLowSpace, spaceText } from './store-space.js'
+import { hasSpaceFor, isLowSpace, spaceText } from './store-space.js'
 import type { SpaceConfig } from './store-space.js'
 import type { StoreView } from './store-view.js'
 
@@ -30,7 +30,7 @@ export interface ReplicaConfig extends SpaceConfig, PlacementConfig {
 }
 
 /** What the checker needs to know beyond the region: other work in progress, and earlier failures. */
-export interface Circumstances {
+export interface CheckContext {
   /** How long the region's learner has made no progress. */
   readonly stuckMs: number
   /** The store on which PD is creating a replica of this region. */
@@ -47,7 +47,7 @@ export interface Circumstances {
   readonly links?: Pick<StoreLiveness, 'instability' | 'compareTargets'>
 }
 
-export const noCircumstances: Circumstances = { stuckMs: 0, joiningOn: () => 0, avoided: () => undefined, mayReplace: false }
+export const emptyContext: CheckContext = { stuckMs: 0, joiningOn: () => 0, avoided: () => undefined, mayReplace: false }
 
 /** The next step that one region needs. `reason` is shown by `explain`. */
 export type ReplicaStep =
@@ -80,7 +80,7 @@ interface Site extends FitCase {
   readonly voters: readonly PeerView[]
   readonly config: ReplicaConfig
   readonly layout: PlacementRules
-  readonly around: Circumstances
+  readonly around: CheckContext
   readonly fit: RegionFit
 }
 
@@ -90,7 +90,7 @@ interface Site extends FitCase {
  * a removal must leave a healthy majority. A silent store keeps its replicas for maxStoreDownMs, because moving data is expensive.
  */
 export function checkReplicas(
-  region: RegionRecord, stores: ReadonlyMap<StoreId, StoreView>, config: ReplicaConfig, around: Circumstances = noCircumstances,
+  region: RegionRecord, stores: ReadonlyMap<StoreId, StoreView>, config: ReplicaConfig, around: CheckContext = emptyContext,
 ): ReplicaStep {
   if (region.leaderId === 0) return none('no leader has reported')
   const views = region.peers().map(peer => peerViewOf(peer, region, stores, config, true))
@@ -136,21 +136,21 @@ function moveLeader(site: Site): ReplicaStep | undefined {
   const { voters, peers, rules, around: { leadsNot, links } } = site
   const leader = voters.find(view => view.isLeader)
   if (leader === undefined) return undefined
-  const misfit = leader.isLost ? Infinity : leaderMisfit(leader, site, site.fit)
-  if (misfit === 0) return undefined
+  const penalty = leader.isLost ? Infinity : leaderPenalty(leader, site, site.fit)
+  if (penalty === 0) return undefined
   const from = leader.peer.storeId
   const isAble = ({ isLost, isHealthy, peer: { storeId } }: PeerView): boolean =>
     !isLost && isHealthy && leadsNot?.(storeId) === undefined && links?.instability(from, storeId) === undefined
-  const heirs = voters.filter(view => view !== leader && !view.isPending && isAble(view))
+  const transferees = voters.filter(view => view !== leader && !view.isPending && isAble(view))
     .sort((left, right) => links?.compareTargets(from, left.peer.storeId, right.peer.storeId) ?? 0)
-  const misfits = heirs.map(view => leaderMisfit(view, site))
-  const least = Math.min(...misfits)
-  const heir = heirs[misfits.indexOf(least)]
-  if (heir === undefined || (!leader.isLost && least >= misfit)) return undefined
+  const penalties = transferees.map(view => leaderPenalty(view, site))
+  const least = Math.min(...penalties)
+  const transferee = transferees[penalties.indexOf(least)]
+  if (transferee === undefined || (!leader.isLost && least >= penalty)) return undefined
   // An offline store keeps leading until its replacement can, if the rules prefer that to every present voter.
-  if (leader.isLost && peers.some(view => isLearner(view) && isAble(view) && leaderMisfit(view, site) < least)) return undefined
+  if (leader.isLost && peers.some(view => isLearner(view) && isAble(view) && leaderPenalty(view, site) < least)) return undefined
   const reason = leader.isLost ? 'the leader\'s store is offline' : `store ${leader.peer.storeId} should not lead: ${leaderText(rules)}`
-  return { kind: 'transferLeader', peer: heir.peer, reason }
+  return { kind: 'transferLeader', peer: transferee.peer, reason }
 }
 
 /**
@@ -343,10 +343,10 @@ function noStoreText(rule: PlacementRule): string {
 }
 
 /** The reason why a healthy store cannot take a replica of this region now. */
-function storeRefusal(store: StoreView, region: RegionRecord, config: ReplicaConfig, around: Circumstances): string | undefined {
+function storeRefusal(store: StoreView, region: RegionRecord, config: ReplicaConfig, around: CheckContext): string | undefined {
   const { storeId } = store.meta
   if (store.isBusy) return `store ${storeId} is busy`
-  if (isLowSpace(store.space, store.regions, config) || !hasRoomFor(store.space, region.approximateBytes)) {
+  if (isLowSpace(store.space, store.regions, config) || !hasSpaceFor(store.space, region.approximateBytes)) {
     return `store ${storeId} is short of space: ${spaceText(store.space)}`
   }
   const why = around.avoided(storeId)

@@ -20,7 +20,7 @@ const isLocation = (name: string): boolean =>
   !name.startsWith('$') && !isOwnLabel(name) && name !== 'engine' && name !== 'exclusive'
 
 /** Why the change is invalid, or undefined. @param changes  an empty value removes the label */
-export function labelsMistake(changes: Labels, before: Labels): string | undefined {
+export function validateLabels(changes: Labels, before: Labels): string | undefined {
   const entries = Object.entries(changes)
   if (entries.length === 0) return 'there is no label to set'
   const count = Math.max(entries.length, Object.keys(changedLabels(before, changes)).length)
@@ -32,7 +32,7 @@ export function labelsMistake(changes: Labels, before: Labels): string | undefin
 }
 
 /** With `strictly-match-label`, a store must have every location label and no other. */
-export function strictMistake(labels: Labels, locationLabels: readonly string[]): string | undefined {
+export function validateStrictLabels(labels: Labels, locationLabels: readonly string[]): string | undefined {
   const missing = locationLabels.filter(name => labelOf(labels, name) === '')
   const unknown = Object.keys(labels).filter(name => isLocation(name) && !locationLabels.includes(name))
   if (missing.length + unknown.length === 0) return undefined

@@ -25,7 +25,7 @@ export function isLowSpace(space: StoreSpace, regions: number, config: SpaceConf
 }
 
 /** True if a replica of this size fits without using the reserve. */
-export function hasRoomFor(space: StoreSpace, regionBytes: number): boolean {
+export function hasSpaceFor(space: StoreSpace, regionBytes: number): boolean {
   return space.capacityBytes === 0 || space.availableBytes - space.reserveBytes >= regionBytes
 }
 

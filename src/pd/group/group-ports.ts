@@ -1,7 +1,7 @@
 import type { Env } from '../../common/env.js'
 import type { LogIndex, PeerId, Term } from '../../common/ids.js'
 import type { RaftLog } from '../../engine/api.js'
-import type { Whereabouts } from '../../raft/driver.js'
+import type { Locality } from '../../raft/driver.js'
 import type { Role } from '../../raft/types.js'
 import type { RaftLinks } from '../../transport/api.js'
 import type { PdConfig } from '../config.js'
@@ -22,7 +22,7 @@ export interface RaftGroupDependencies {
   readonly links: RaftLinks
   readonly config: PdConfig
   readonly machine: Machine
-  readonly whereabouts: Whereabouts
+  readonly locality: Locality
   /** Orders members by how suitable they are as the leader, best first. */
   readonly compare: (left: number, right: number) => number
   /** The leader, the term or the leader's readiness has changed. The state machine has applied everything up to that point. */

@@ -1,7 +1,7 @@
 import { compareDistances } from '../../common/distance.js'
 import type { Clock } from '../../common/env.js'
 import { Stability } from '../../common/stability.js'
-import type { Whereabouts } from '../../raft/driver.js'
+import type { Locality } from '../../raft/driver.js'
 import type { Responses } from '../../wire/messages.js'
 import type { PdConfig } from '../config.js'
 import type { RaftGroup } from './raft-group.js'
@@ -35,7 +35,7 @@ const lockedOutMs = 60_000
  * Ranks PD's members as leaders: by their priority, and then by their round-trip time to a majority. Each member computes the ranking
  * from the greetings. It decides every planned transfer, and only delays the campaigns of the other members.
  */
-export class LeaderPreference implements Whereabouts {
+export class LeaderPreference implements Locality {
   readonly #ports: PreferencePorts
   readonly #others = new Map<number, Other>()
   readonly #lockout = new Stability(lockedOutMs)

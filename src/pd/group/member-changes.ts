@@ -88,10 +88,11 @@ export class MemberChanges {
   /** Hands over to a more suitable member, once that is stable. */
   onTick(): void {
     const node = this.#node
-    const heir = node.isLeader && !this.#isProposing ? node.preference.successor() : undefined
-    if (heir === undefined || node.state.retiredMembers.has(heir) || this.#handOver(id => id === heir).kind !== 'NotLeader') return
+    const transferee = node.isLeader && !this.#isProposing ? node.preference.successor() : undefined
+    if (transferee === undefined || node.state.retiredMembers.has(transferee)) return
+    if (this.#handOver(id => id === transferee).kind !== 'NotLeader') return
     node.preference.onHandOver()
-    node.env.log('info', 'pd.leader-preferred', { member: node.directory.describe(heir).name })
+    node.env.log('info', 'pd.leader-preferred', { member: node.directory.describe(transferee).name })
   }
 
   /**

@@ -93,7 +93,7 @@ export class RaftGroup {
       storage: this.#storage, applied: this.#applied,
       maxSizePerMessage: mebibyte, maxCommittedSizePerReady: mebibyte, maxUncommittedEntriesSize: 16 * mebibyte,
       maxInflightMessages: 256, maxInflightBytes: 0, random: this.#env.random, forwardProposals: true,
-      leaseTicks: config.leaseTicks, leaseMs: config.leaseMs, guardVotesAtStart: true, whereabouts: deps.whereabouts,
+      leaseTicks: config.leaseTicks, leaseMs: config.leaseMs, guardVotesAtStart: true, locality: deps.locality,
     })
     this.#node = this.#driver.node
   }
@@ -298,10 +298,10 @@ export class RaftGroup {
     if (!this.isLeader || this.#isSole) return false
     const others = [...this.#node.status().progress.values()]
       .filter(one => one.id !== this.#node.id && !one.isLearner && this.answers(one.id) && isWanted(one.id))
-    const heir = others.sort((left, right) => Number(this.isInStep(right.id)) - Number(this.isInStep(left.id))
+    const transferee = others.sort((left, right) => Number(this.isInStep(right.id)) - Number(this.isInStep(left.id))
       || this.#deps.compare(left.id, right.id) || right.match - left.match || left.id - right.id)[0]
-    if (heir === undefined) return false
-    this.#guarded(() => { this.#node.transferLeader(heir.id) })
+    if (transferee === undefined) return false
+    this.#guarded(() => { this.#node.transferLeader(transferee.id) })
     return true
   }
 

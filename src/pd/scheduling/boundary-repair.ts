@@ -1,4 +1,4 @@
-import { boundaryMistake, txnBoundaryOf } from '../../common/boundary.js'
+import { validateBoundary, txnBoundaryOf } from '../../common/boundary.js'
 import { toHex } from '../../common/bytes.js'
 import type { Env } from '../../common/env.js'
 import { KeyCodec } from '../../common/key-codec.js'
@@ -67,7 +67,7 @@ export class BoundaryRepair {
     if (operators.of(region.regionId) !== undefined) return false
     const fields = { region: region.regionId, key: toHex(keyBytes(region.start.substring(0, 64))) }
     const cut = keyText(valid)
-    const obstacle = cut > region.start && region.contains(cut) && boundaryMistake(valid) === undefined
+    const obstacle = cut > region.start && region.contains(cut) && validateBoundary(valid) === undefined
       ? this.#split(region, valid, nowMs) : merger.force(region, tree.previous(keyBytes(region.start)), reason, nowMs)
     if (obstacle === undefined) env.log('warn', 'pd.boundary-repair', { ...fields, reason })
     else if (nowMs - this.#warnedAtMs >= warnMs) {

@@ -133,7 +133,7 @@ export class Coordinator {
   }
 
   /** Why a scheduler does not run now. */
-  hindrance(entry: SchedulerEntry): string | undefined {
+  blockedReason(entry: SchedulerEntry): string | undefined {
     if (!this.isPossible) return 'a node does not support scheduling, or has not reported its version'
     if (this.cluster.settings().isPaused) return 'all scheduling is paused'
     return entry.isPaused ? 'it is paused' : needsAllRegions(entry) ? this.unknown() : undefined
@@ -153,7 +153,7 @@ export class Coordinator {
     const round = this.#withdraw(first) ? this.round() : first
     this.scatterer.run(round)
     for (const { entry, scheduler, decisions } of this.running()) {
-      decisions.concluded(this.hindrance(entry) ?? scheduler.run(round, decisions), nowMs)
+      decisions.concluded(this.blockedReason(entry) ?? scheduler.run(round, decisions), nowMs)
     }
     if (this.unknown() === undefined) this.progress.observe(round)
     this.#isBusy = operators.countOf('scheduler') > 0

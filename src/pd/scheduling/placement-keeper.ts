@@ -15,13 +15,13 @@ import { Layout } from '../core/rules/layout.js'
 import { bundlesJson, parsePlacement, placementDigest } from '../core/rules/placement-json.js'
 import type { PlacementChange, PlacementState } from '../core/rules/placement-state.js'
 import { defaultRule, ruleName } from '../core/rules/rule.js'
-import { changedLabels, labelsMistake, strictMistake } from '../core/store-labels.js'
+import { changedLabels, validateLabels, validateStrictLabels } from '../core/store-labels.js'
 
 export interface PlacementPorts {
   readonly env: Env
   readonly config: PdConfig
   /** Why regions may not meet at this engine key now. */
-  readonly keyMistake: (key: Uint8Array) => string | undefined
+  readonly validateKey: (key: Uint8Array) => string | undefined
   readonly state: () => ClusterState
   readonly notLeader: () => ServerError
   readonly propose: (command: PdCommand, done: (result: CommandResult | undefined) => void) => void
@@ -93,16 +93,16 @@ export class PlacementKeeper {
       return done(err({ kind: 'LimitExceeded', limit: 'textLengthMax', actual: rules.length, max: textLengthMax }))
     }
     const parsed = parsePlacement(rules)
-    const mistake = parsed.ok ? this.#missing(parsed.value) ?? this.#keyMistake(parsed.value) : parsed.error
+    const mistake = parsed.ok ? this.#missing(parsed.value) ?? this.#validateKey(parsed.value) : parsed.error
     if (mistake !== undefined || !parsed.ok) return done(err(invalid(mistake ?? '')))
     this.#propose({ kind: 'changePlacement', changes: parsed.value }, done)
   }
 
-  #keyMistake(changes: readonly PlacementChange[]): string | undefined {
+  #validateKey(changes: readonly PlacementChange[]): string | undefined {
     for (const change of changes) {
       if (change.kind !== 'putRule') continue
       for (const bound of ['start', 'end'] as const) {
-        const mistake = this.#ports.keyMistake(keyBytes(change.rule[bound]))
+        const mistake = this.#ports.validateKey(keyBytes(change.rule[bound]))
         if (mistake !== undefined) return `rule ${ruleName(change.rule)}: ${bound}_key cannot be a region boundary: ${mistake}`
       }
     }
@@ -145,15 +145,15 @@ export class PlacementKeeper {
   labelStore({ storeId, labels }: Requests['SetStoreLabels'], done: Done): void {
     const store = this.#ports.state().stores.get(storeId)
     const mistake = store === undefined ? noStoreText(storeId, this.#ports.state().stores.values())
-      : labelsMistake(labels, store.labels) ?? this.strictMistake(changedLabels(store.labels, labels))
+      : validateLabels(labels, store.labels) ?? this.validateStrictLabels(changedLabels(store.labels, labels))
     if (mistake !== undefined) return done(err(invalid(mistake)))
     this.#propose({ kind: 'labelStore', storeId, labels }, done)
   }
 
   /** Why `strictly-match-label` refuses a store with these labels. */
-  strictMistake(labels: Readonly<Record<string, string>>): string | undefined {
+  validateStrictLabels(labels: Readonly<Record<string, string>>): string | undefined {
     const { strictlyMatchLabel, locationLabels } = this.config
-    return strictlyMatchLabel ? strictMistake(labels, locationLabels) : undefined
+    return strictlyMatchLabel ? validateStrictLabels(labels, locationLabels) : undefined
   }
 
   #propose(command: PdCommand, done: Done): void {

@@ -3,7 +3,7 @@ import { listText } from '../../common/error-text.js'
 import type { ServerError } from '../../common/errors.js'
 import type { RegionId, StoreId } from '../../common/ids.js'
 import type { Region } from '../../common/region.js'
-import { isSmall, mergeMistake, mergePlan, missingStores, targetFor } from '../core/merge-checker.js'
+import { isSmall, validateMerge, mergePlan, missingStores, targetFor } from '../core/merge-checker.js'
 import type { MergeBounds, MergeConfig, MergeOperator } from '../core/merge-checker.js'
 import { isBegun } from '../core/operator-steps.js'
 import type { OperatorPlan } from '../core/operator-steps.js'
@@ -75,7 +75,7 @@ export class RegionMerger {
   }
 
   #mistake(source: RegionRecord, target: RegionRecord | undefined, isMoving = false): string | undefined {
-    return mergeMistake(source, target, this.#port.bounds().rules, isMoving) ?? this.#silence(source) ?? (target && this.#silence(target))
+    return validateMerge(source, target, this.#port.bounds().rules, isMoving) ?? this.#silence(source) ?? (target && this.#silence(target))
   }
 
   /** A merge needs every replica, and PD notices a missed store heartbeat before leaders report a follower as down. */

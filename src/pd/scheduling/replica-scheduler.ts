@@ -17,7 +17,7 @@ import type { RegionRecord } from '../core/region-record.js'
 import type { RegionTree } from '../core/region-tree.js'
 import { missingVoters, RepairPriority } from '../core/repair-priority.js'
 import { checkReplicas } from '../core/replica-checker.js'
-import type { Circumstances, ReplicaStep } from '../core/replica-checker.js'
+import type { CheckContext, ReplicaStep } from '../core/replica-checker.js'
 import type { SchedulingState } from '../core/schedule/scheduling-state.js'
 import { StoreLimits } from '../core/schedule/store-limits.js'
 import type { StoreView } from '../core/store-view.js'
@@ -99,7 +99,7 @@ export class ReplicaScheduler {
     return [this.#needsSeen, this.operators.size, settings().isPaused, ...stores].join()
   }
 
-  #around(region: RegionRecord, nowMs: number): Circumstances {
+  #around(region: RegionRecord, nowMs: number): CheckContext {
     return {
       stuckMs: this.learners.stuckMs(region.regionId, nowMs),
       newOn: this.learners.newOn(region.regionId),
@@ -244,8 +244,8 @@ export class ReplicaScheduler {
     if (step.kind === 'none') return undefined
     if (step.kind === 'addLearner' && this.#delay(record, step.storeId, views.value) !== undefined) return undefined
     // Promoting or removing a learner needs no slot, because it frees one.
-    const hasRoom = step.kind === 'addLearner' ? this.#mayAdd : this.operators.checkerHasRoom || this.learners.has(regionId)
-    if (!hasRoom) {
+    const hasCapacity = step.kind === 'addLearner' ? this.#mayAdd : this.operators.checkerHasSlot || this.learners.has(regionId)
+    if (!hasCapacity) {
       this.#remember(record)
       return undefined
     }

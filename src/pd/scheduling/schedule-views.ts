@@ -12,7 +12,7 @@ import { leaderTargetRefusal, moveDelay, replicaTargetRefusal } from '../core/sc
 import { requestsOf } from '../core/schedule/hot-regions.js'
 import { removalObstacles } from '../core/schedule/removal.js'
 import type { Round } from '../core/schedule/round.js'
-import { storeMistake } from '../core/schedule/scheduling-state.js'
+import { validateStore } from '../core/schedule/scheduling-state.js'
 import type { StoreSums } from '../core/schedule/store-sums.js'
 import { absentText, quoted } from '../core/schedule/scheduler-requests.js'
 import type { Leadership } from '../leadership.js'
@@ -44,7 +44,7 @@ export function schedulingStatus({ coordinator, operators }: Leadership): Schedu
   return {
     isPaused: coordinator.cluster.settings().isPaused, unknown: coordinator.unknown() ?? '',
     schedulers: coordinator.running().map(({ entry, entry: { name, isPaused }, decisions }) =>
-      ({ name, isPaused, operators: counts.get(name) ?? 0, verdict: coordinator.hindrance(entry) ?? decisions.verdict })),
+      ({ name, isPaused, operators: counts.get(name) ?? 0, verdict: coordinator.blockedReason(entry) ?? decisions.verdict })),
     stores: [...round.stores.values()].map(store => storeStatus(coordinator, round, store)),
   }
 }
@@ -100,8 +100,8 @@ function explainRegion(leadership: Leadership, id: RegionId): Explained {
   const round = coordinator.round()
   const peers = region.peers().map(peer => `${peer.peerId === region.leaderId ? 'leader' : peer.role} on store ${peer.storeId}`)
   const ofSchedulers = coordinator.running().flatMap(({ entry, scheduler }) => {
-    const hindrance = coordinator.hindrance(entry)
-    const texts = scheduler.explain === undefined ? [] : hindrance === undefined ? scheduler.explain(round, region) : [hindrance]
+    const blockedReason = coordinator.blockedReason(entry)
+    const texts = scheduler.explain === undefined ? [] : blockedReason === undefined ? scheduler.explain(round, region) : [blockedReason]
     return texts.map(text => `${entry.name}: ${text}`)
   })
   const operators = operatorRecords(leadership, [id]).slice(0, decisionsMax).map(({ name, by, status, detail, reason, startedMsAgo }) =>
@@ -115,7 +115,7 @@ function explainRegion(leadership: Leadership, id: RegionId): Explained {
 function explainStore({ coordinator, tree, scheduler: checker }: Leadership, id: StoreId): Explained {
   const round = coordinator.round()
   const store = round.stores.get(id)
-  if (store === undefined) return invalid(storeMistake(id, new Map([...round.views].map(([one, { meta }]) => [one, meta]))) ?? '')
+  if (store === undefined) return invalid(validateStore(id, new Map([...round.views].map(([one, { meta }]) => [one, meta]))) ?? '')
   const { state, liveness, leaders, regions, regionBytes, requests, slowScore, leaderBar } = storeStatus(coordinator, round, store)
   if (state === 'removed') return ok({ facts: ['it is removed, and safe to stop'], obstacles: [], decisions: [] })
   const unknown = coordinator.unknown()

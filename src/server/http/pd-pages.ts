@@ -13,7 +13,7 @@ import type { NodeState, ReadyCheck, StatusPages } from './status-http.js'
 import { karstVersion } from '../version.js'
 
 /** The data behind a member's status pages. */
-export interface PdFace extends ApiHost {
+export interface PdPageSource extends ApiHost {
   readonly name: string
   readonly state: NodeState
   readonly clientAddresses: readonly string[]
@@ -23,7 +23,7 @@ export interface PdFace extends ApiHost {
   readonly sockets: SocketLibraryStatus
 }
 
-export function pdPages(face: PdFace, metrics: NodeMetrics): StatusPages {
+export function pdPages(face: PdPageSource, metrics: NodeMetrics): StatusPages {
   metrics.add(() => pdMetrics(face.node))
   let api: Promise<PdApi> | undefined
   const loadApi = (): Promise<PdApi> => api ??= import('./pd-api/api.js').then(({ PdApi }) => new PdApi(face))
@@ -40,7 +40,7 @@ export function pdPages(face: PdFace, metrics: NodeMetrics): StatusPages {
   }
 }
 
-function pdStatus(face: PdFace): Record<string, unknown> {
+function pdStatus(face: PdPageSource): Record<string, unknown> {
   const { env, node } = face
   return {
     role: 'pd', name: face.name, version: karstVersion(), pid: process.pid, state: face.state, clusterId: node.clusterId,
@@ -50,7 +50,7 @@ function pdStatus(face: PdFace): Record<string, unknown> {
   }
 }
 
-function pdReady({ node, state }: PdFace): readonly ReadyCheck[] {
+function pdReady({ node, state }: PdPageSource): readonly ReadyCheck[] {
   const leader = node.members().find(member => member.isLeader)
   const checks: ReadyCheck[] = [
     { name: 'state', ok: state === 'serving', detail: state },

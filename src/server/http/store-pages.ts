@@ -19,7 +19,7 @@ import { karstVersion } from '../version.js'
 import { cacheBytesOf } from '../store/cache-size.js'
 
 /** The data behind a store's status pages. */
-export interface StoreFace {
+export interface StorePageSource {
   readonly name: string
   readonly env: Env
   readonly settings: StoreSettings
@@ -42,7 +42,7 @@ const heartbeatsMissedMax = 4
 const cacheKey = 'storage.block-cache.capacity'
 const regionsShownMax = 1_000
 
-export function storePages(face: StoreFace, metrics: NodeMetrics, standardView = (): KeyView => '1'): StatusPages {
+export function storePages(face: StorePageSource, metrics: NodeMetrics, standardView = (): KeyView => '1'): StatusPages {
   return {
     metrics,
     status: () => storeStatus(face),
@@ -71,7 +71,7 @@ const perNodeKeys = new Set([
 const isClusterConfigQuery = (headers: StatusRequest['headers']): boolean => 'pd-allow-follower-handle' in headers
 
 /** A store has no status token and no TiDB hosts, so only admins get here. */
-function setConfig({ env, config }: StoreFace, { body, query }: StatusRequest): StatusPage | undefined {
+function setConfig({ env, config }: StorePageSource, { body, query }: StatusRequest): StatusPage | undefined {
   if (config === undefined) return undefined
   try {
     const isSaved = new Input('persist', query.get('persist') ?? 'true').pick({ true: true, false: false })
@@ -83,7 +83,7 @@ function setConfig({ env, config }: StoreFace, { body, query }: StatusRequest): 
   }
 }
 
-function storeStatus(face: StoreFace): Record<string, unknown> {
+function storeStatus(face: StorePageSource): Record<string, unknown> {
   const { env, settings, store } = face
   return {
     role: 'store', name: face.name, version: karstVersion(), pid: process.pid, state: face.state, storeId: face.storeId,
@@ -93,7 +93,7 @@ function storeStatus(face: StoreFace): Record<string, unknown> {
   }
 }
 
-function storeReady(face: StoreFace): readonly ReadyCheck[] {
+function storeReady(face: StorePageSource): readonly ReadyCheck[] {
   const { env, settings, store } = face
   const silentMs = env.clock.monotonicMs() - face.pdHeardAtMs
   const isHeard = silentMs < settings.raft.storeHeartbeatMs * heartbeatsMissedMax
@@ -126,7 +126,7 @@ function storeReady(face: StoreFace): readonly ReadyCheck[] {
   return checks
 }
 
-function storePage(face: StoreFace, path: string, query: URLSearchParams): StatusPage | undefined {
+function storePage(face: StorePageSource, path: string, query: URLSearchParams): StatusPage | undefined {
   if (path === '/') {
     return { kind: 'html', body: storeHtml(`karst ${face.name} (store ${face.storeId})`, face.settings.pdAddresses) }
   }

@@ -39,7 +39,7 @@ import { PdIdentityKeeper } from './pd-identity.js'
 import type { PdIdentity } from './pd-identity.js'
 import { LeaderPages } from '../http/leader-pages.js'
 import { pdPages } from '../http/pd-pages.js'
-import type { PdFace } from '../http/pd-pages.js'
+import type { PdPageSource } from '../http/pd-pages.js'
 import { StartupError } from '../process/startup-error.js'
 import { StatusServer } from '../http/status-http.js'
 import type { NodeState } from '../http/status-http.js'
@@ -68,7 +68,7 @@ const logLevelCheckMs = 1_000
 const statusPortStep = 1_000
 
 /** A running PD member, with its folder, log, listeners and status pages. */
-export class PdProcess implements PdFace {
+export class PdProcess implements PdPageSource {
   readonly #options: PdMemberOptions
   readonly #closers = new Closers()
   readonly #closeEnv: () => void
@@ -133,9 +133,9 @@ export class PdProcess implements PdFace {
   get statusAddress(): string { return this.#status?.address ?? '' }
   /** The advertised `--grpc-addr`; '': none. */
   get grpcAddress(): string { return this.#ports.extraAddress }
-  readonly config: PdFace['config'] = () => ({ ...this.#options.config?.all(), ...runtimeValues(this.#tuning) })
+  readonly config: PdPageSource['config'] = () => ({ ...this.#options.config?.all(), ...runtimeValues(this.#tuning) })
   get #tuning(): Parameters<typeof runtimeValues>[0] { return this.#node?.state.scheduling.tuning.settings ?? {} }
-  get grpcUrls(): PdFace['grpcUrls'] { return this.#ports.extraUrls?.all }
+  get grpcUrls(): PdPageSource['grpcUrls'] { return this.#ports.extraUrls?.all }
   get setLogLevel(): ((level: LogLevel | undefined) => void) | undefined {
     const { config } = this.#options
     return config?.onLogChange && (level => { config.setLogLevel(level) })

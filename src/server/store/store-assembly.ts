@@ -1,4 +1,4 @@
-import { boundaryMistake, boundaryOf, txnBoundaryMistake, txnBoundaryOf } from '../../common/boundary.js'
+import { validateBoundary, boundaryOf, validateTxnBoundary, txnBoundaryOf } from '../../common/boundary.js'
 import { logging } from '../../common/containment.js'
 import type { Env } from '../../common/env.js'
 import { mergeMetrics } from '../../common/merge-metrics.js'
@@ -273,8 +273,8 @@ export class StoreAssembly {
       env, storeId, engine, raftLog, links: worsen?.(links) ?? links, pd: adapter, topology, checksum,
       bulkChannel: to => directory.bulkChannel(to), evaluator: rawEvaluator, expiring: rawExpiring, ttlClock: clock,
       versions: { versionsAt, garbageOf }, config, onFatal,
-      boundaryMistake: key => boundaryMistake(key, allowsTidb()),
-      splitKeyMistake: key => this.#v1.exist ? txnBoundaryMistake(key) : undefined,
+      validateBoundary: key => validateBoundary(key, allowsTidb()),
+      validateSplitKey: key => this.#v1.exist ? validateTxnBoundary(key) : undefined,
       boundaryOf: row => {
         const key = boundaryOf(row, allowsTidb())
         return key !== undefined && this.#v1.exist ? txnBoundaryOf(key) : key

@@ -43,7 +43,7 @@ import { supersededError, tombstoneError } from './store-join.js'
 import { surveyHandler } from './store-survey.js'
 import type { SurveyedStore } from './store-survey.js'
 import { storePages } from '../http/store-pages.js'
-import type { StoreFace } from '../http/store-pages.js'
+import type { StorePageSource } from '../http/store-pages.js'
 import { karstVersion } from '../version.js'
 
 export interface StoreNodeOptions {
@@ -76,7 +76,7 @@ function nodeLabelsOf(nodeId: string, folder: string | undefined): Labels {
 }
 
 /** A running store, with its folder, log, engine, listeners, cluster membership and status pages. */
-export class StoreNode implements StoreFace {
+export class StoreNode implements StorePageSource {
   readonly #options: StoreNodeOptions
   readonly #closers = new Closers()
   readonly #wait = new AbortController()

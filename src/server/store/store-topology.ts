@@ -5,7 +5,7 @@ import { groupByNode, nodeLabel } from '../../common/nodes.js'
 import type { PeerRef } from '../../common/region.js'
 import type { PdClient } from '../../pd/api.js'
 import { keyText } from '../../pd/core/key-text.js'
-import { leaderMisfits } from '../../pd/core/placement.js'
+import { leaderPenalties } from '../../pd/core/placement.js'
 import { Layout } from '../../pd/core/rules/layout.js'
 import { parsePlacement, placementDigest } from '../../pd/core/rules/placement-json.js'
 import { noSpaceKnown } from '../../pd/core/store-space.js'
@@ -27,7 +27,7 @@ export class StoreTopology implements Topology {
   #rules: { readonly digest: number; readonly layout: Layout | undefined } | undefined
   #isFetching = false
   /** Most regions share their rules and stores, and a lost connection looks at all of them. Each heartbeat clears it. */
-  readonly #misfits = new Map<string, ReadonlyMap<StoreId, number>>()
+  readonly #penalties = new Map<string, ReadonlyMap<StoreId, number>>()
 
   constructor(pd: Pick<PdClient, 'getPlacement'>, paths: PeerPaths) {
     this.#pd = pd
@@ -38,7 +38,7 @@ export class StoreTopology implements Topology {
     this.#stores = new Map(stores.map(meta => [meta.storeId, { meta, liveness: 'up', isBusy: false, regions: 0, space: noSpaceKnown }]))
     this.#nodes = new Map(groupByNode(stores).flatMap(node => node.stores.map(({ storeId }) => [storeId, node])))
     this.#barred = barredStoreIds
-    this.#misfits.clear()
+    this.#penalties.clear()
     if (digest === 0) this.#rules = undefined
     else if (digest !== this.#rules?.digest && !this.#isFetching) this.#fetch()
   }
@@ -47,7 +47,7 @@ export class StoreTopology implements Topology {
     this.#isFetching = true
     void this.#pd.getPlacement().then(text => {
       this.#rules = { digest: placementDigest(text), layout: layoutOf(text) }
-      this.#misfits.clear()
+      this.#penalties.clear()
     }, (error: unknown) => { ignore(error, 'the next heartbeat fetches them again') }).finally(() => { this.#isFetching = false })
   }
 
@@ -64,13 +64,13 @@ export class StoreTopology implements Topology {
     return one !== '' && one === other
   }
 
-  leaderMisfits(startKey: Uint8Array, peers: readonly PeerRef[]): ReadonlyMap<StoreId, number> | undefined {
+  leaderPenalties(startKey: Uint8Array, peers: readonly PeerRef[]): ReadonlyMap<StoreId, number> | undefined {
     const rules = this.#rules?.layout?.at(keyText(startKey))
     if (rules?.caresWhoLeads !== true) return undefined
     const key = `${peers.map(({ storeId, role }) => `${storeId}${role}`).join()} ${rules.start}`
-    let misfits = this.#misfits.get(key)
-    if (misfits === undefined) this.#misfits.set(key, misfits = leaderMisfits(peers, rules, this.#stores))
-    return misfits
+    let penalties = this.#penalties.get(key)
+    if (penalties === undefined) this.#penalties.set(key, penalties = leaderPenalties(peers, rules, this.#stores))
+    return penalties
   }
 }
 

@@ -19,8 +19,8 @@ export function leftoversOf({ node, disk, store }: StoreHost): string | undefine
   if (store === undefined) return undefined
   const { log, engine } = disk
   const infos = store.peers(0)
-  const unborn = infos.find(info => info.region.peers.length === 0)
-  if (unborn !== undefined) return `${node.name}: peer ${unborn.peerId} was created but never initialized`
+  const uninitialized = infos.find(info => info.region.peers.length === 0)
+  if (uninitialized !== undefined) return `${node.name}: peer ${uninitialized.peerId} was created but never initialized`
   const regions = infos.map(info => info.region).sort((left, right) => compareBytes(left.startKey, right.startKey))
   const living = new Set<number>(regions.map(region => region.regionId))
   for (const { regionId, hardState, lastIndex } of log.regions()) {

@@ -35,7 +35,7 @@ export class PdAudit {
 }
 
 /** Checks that PD routes to these leaders at their current epochs. @returns the first mismatch */
-export function routeMistake(tree: RegionTree, leaders: readonly Pick<PeerInfo, 'region' | 'peerId'>[]): string | undefined {
+export function checkRoutes(tree: RegionTree, leaders: readonly Pick<PeerInfo, 'region' | 'peerId'>[]): string | undefined {
   for (const { region: { regionId, epoch }, peerId } of leaders) {
     const known = tree.byId(regionId)
     if (known === undefined) return `PD does not know region ${regionId}`

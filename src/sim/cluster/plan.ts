@@ -47,7 +47,7 @@ export interface ClusterPlan {
   /** Mean ms between Raft messages that are redelivered seconds late. */
   readonly oldLettersMs: number
   /** The number of processes that are killed at some step of the cluster's bootstrap. */
-  readonly birthKills: number
+  readonly bootstrapKills: number
   readonly admin: AdminPlan
   readonly transactions: TransactionPlan
   /** Undefined: stores have no labels, and no rules are set. */
@@ -190,7 +190,7 @@ function drawSwarm(random: SimRandom, disksFail: boolean): ClusterPlan {
     keys: random.pick([2, 4, 8])!, valueBytes: random.pick([0, 0, 300])!,
     fleetingMs: expiry.pick([15, 80, 400])!, thinkMs: random.pick([10, 40, 150])!, probeMs: random.pick([0, 15, 40, 120])!,
     pdProbeMs: later.pick([0, 60, 250])!, barrierMs: gc.pick([0, 600, 2_000])!,
-    oldLettersMs: later.pick([0, 0, 60, 400])!, birthKills: later.pick([0, 0, 0, 1, 3])!,
+    oldLettersMs: later.pick([0, 0, 60, 400])!, bootstrapKills: later.pick([0, 0, 0, 1, 3])!,
     admin: {
       split: mean(0.6, 1_500, 8_000), transfer: mean(0.5, 200, 4_000), pdOperators: mean(0.3, 1_000, 6_000),
       move: isKept ? 0 : mean(0.6, 1_000, 6_000) * (isSpoilt ? 0 : 1),
@@ -266,7 +266,7 @@ export function describeCluster(plan: ClusterPlan): string {
     `${plan.clients}x${plan.loops} clients ${plan.keys} keys think=${plan.thinkMs}ms fleeting=${plan.fleetingMs}ms ` +
     `probe=${plan.probeMs}ms pd=${plan.pdProbeMs}ms/${plan.pd.compactEntries} life=${plan.pd.gcLifeTimeMs}ms ` +
     `merges=${plan.pd.mergeScheduleLimit} barriers=${plan.barrierMs}ms ` +
-    `old-letters=${plan.oldLettersMs}ms birth-kills=${plan.birthKills} schedulers=${plan.schedulersMs}ms ` +
+    `old-letters=${plan.oldLettersMs}ms birth-kills=${plan.bootstrapKills} schedulers=${plan.schedulersMs}ms ` +
     `pd-members=${plan.pdMembersMs}ms checks=${plan.checksMs}ms sleep=${store.hibernateAfterMs}ms; ` +
     `${kinds.join(' ') || 'no admin'}; ${describeTransactions(plan.transactions)}; ` +
     describePlacement(plan)

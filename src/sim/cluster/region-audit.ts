@@ -177,7 +177,7 @@ export function checkReadable(node: string, led: Region, replicas: readonly Repl
 }
 
 /** Checks that the regions cover every key exactly once. @returns the first gap or overlap */
-export function tilingMistake(regions: readonly Region[]): string | undefined {
+export function checkTiling(regions: readonly Region[]): string | undefined {
   const sorted = [...regions].sort((left, right) => compareBytes(left.startKey, right.startKey))
   let edge: Uint8Array | undefined = new Uint8Array(0)
   for (const region of sorted) {

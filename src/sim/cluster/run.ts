@@ -9,9 +9,9 @@ import { SimRandom } from '../random.js'
 import type { RunOptions } from '../raft-level/run.js'
 import { Trace } from '../trace.js'
 import { leftoversOf } from './leftovers.js'
-import { routeMistake } from './pd-audit.js'
+import { checkRoutes } from './pd-audit.js'
 import { describeCluster, drawClusterPlan } from './plan.js'
-import { epochOf, tilingMistake } from './region-audit.js'
+import { epochOf, checkTiling } from './region-audit.js'
 import { versionsIn } from './transactions.js'
 import { ClusterWorld } from './world.js'
 import { describeZones, withZones } from './zones.js'
@@ -207,12 +207,12 @@ function unconverged(world: ClusterWorld): string | undefined {
   const wary = world.storeHosts.find(({ store }) => store!.stats().unstableStoreIds?.some(id => world.storeIds().includes(id)))
   if (wary !== undefined) return `${wary.node.name} regards another store as unstable`
   const leaders = world.leaders()
-  const mistake = tilingMistake(leaders.map(info => info.region))
+  const mistake = checkTiling(leaders.map(info => info.region))
   if (mistake !== undefined) return `the leaders' ranges do not cover the key space: ${mistake}`
   const pd = world.pdHosts.find(host => host.pd?.isLeader === true)?.pd
   if (pd?.leadership === undefined) return 'PD has no leader'
   const misplaced = world.schedulers.mistake(pd.state.scheduling) ?? world.placement.mistake(leaders, pd.leadership.placement.describe())
-    ?? world.pdMembers.mistake(pd) ?? routeMistake(pd.leadership.routes.tree, leaders)
+    ?? world.pdMembers.mistake(pd) ?? checkRoutes(pd.leadership.routes.tree, leaders)
   if (misplaced !== undefined) return misplaced
   const wanted = Math.min(3, world.plan.stores)
   for (const leader of leaders) {

@@ -46,7 +46,7 @@ import { Schedulers } from './schedulers.js'
 import { decodeLogRecord } from '../../store/apply/state-records.js'
 import { LogStateKind } from '../../engine/api.js'
 import type { LogOp } from '../../engine/log-records.js'
-import { tilingMistake } from './region-audit.js'
+import { checkTiling } from './region-audit.js'
 import { RegionChecker } from './region-checker.js'
 import { ReplicaProber } from './replica-prober.js'
 import type { Scene } from './scene.js'
@@ -219,7 +219,7 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
 
   /** Starts all machines, before the fault phase. */
   boot(): void {
-    this.nemesis.atBirth(this.plan.birthKills)
+    this.nemesis.duringBootstrap(this.plan.bootstrapKills)
     for (const host of [...this.pdHosts, ...this.storeHosts]) host.boot()
     this.#lookLater()
   }
@@ -407,7 +407,7 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
     const infos = this.infos().map(({ info }) => info)
     const leaders = this.leaders()
     // Without a leader, a region's membership is unknown.
-    if (tilingMistake(leaders.map(({ region }) => region)) !== undefined) return false
+    if (checkTiling(leaders.map(({ region }) => region)) !== undefined) return false
     return leaders.every(({ region }) => region.peers.length >= 3 && region.peers.every(peer => {
       const info = infos.find(one => one.peerId === peer.peerId)
       return peer.role === 'voter' && info !== undefined && sameEpoch(info.region.epoch, region.epoch) && info.lastIndex === info.applied

@@ -36,7 +36,7 @@ export function drawProgramPlan(random: SimRandom, settings: Pick<Settings, 'sto
     disk: { inlineBytesMax: 16 << 10, persistChance: 0.01, stallChance: stalls ? 0.01 : 0, stallMeanMs: 80, slowReadChance: 0 },
     diskFaults: { rot: 0, log: 0, full: 0 }, raft: { loss: 0, duplicate: 0, lateMs: 20 },
     admin: { split: 0, transfer: mean(300, 3_000), move: mean(1_000, 5_000), pdOperators: 0, nearLoss: 0, replace: 0, merge: 0 },
-    clients: 0, loops: 0, keys: 0, valueBytes: 0, thinkMs: 0, fleetingMs: 0, probeMs: 0, pdProbeMs: 0, oldLettersMs: 0, birthKills: 0,
+    clients: 0, loops: 0, keys: 0, valueBytes: 0, thinkMs: 0, fleetingMs: 0, probeMs: 0, pdProbeMs: 0, oldLettersMs: 0, bootstrapKills: 0,
     barrierMs: 0,
     transactions: { clients: 0, most: 0, workload: 'bank', keys: 0, thinkMs: 0, lockTtlMs: 3_000, isCut: false, death: 0, nap: 0 },
     placement: undefined, schedulersMs: 0, pdMembersMs: 0, checksMs: 0,

@@ -1,4 +1,4 @@
-import { boundaryMistake } from '../../common/boundary.js'
+import { validateBoundary } from '../../common/boundary.js'
 import { regionContains } from '../../common/region.js'
 import { Cf } from '../../engine/api.js'
 import { engineKeyOfVersion } from '../../mvcc/keys.js'
@@ -33,6 +33,6 @@ function writtenKeys(world: ClusterWorld): readonly Uint8Array[] {
   return world.ledRanges().flatMap(({ engine, start, end }) => {
     const keysOf = (cf: Cf): readonly Uint8Array[] => engine.scan({ cf, start, end, rowsMax, bytesMax: Infinity }).rows.map(row => row.key)
     // CF default also holds long transactional values. Their keys end in a timestamp, and are not valid boundaries.
-    return [...keysOf(Cf.Write).map(engineKeyOfVersion), ...keysOf(Cf.Default)].filter(key => boundaryMistake(key) === undefined)
+    return [...keysOf(Cf.Write).map(engineKeyOfVersion), ...keysOf(Cf.Default)].filter(key => validateBoundary(key) === undefined)
   })
 }

@@ -1,5 +1,5 @@
 import type { KarstClient } from '../../client/client.js'
-import { tilingMistake } from '../cluster/region-audit.js'
+import { checkTiling } from '../cluster/region-audit.js'
 import { describeState, form } from '../cluster/run.js'
 import { ClusterWorld } from '../cluster/world.js'
 import { drive } from '../drive.js'
@@ -142,7 +142,7 @@ export class ProgramRun<S> {
     const world = this.#world
     if (!world.isHealed) world.heal()
     const isWell = (): boolean => world.storeHosts.every(host => host.store !== undefined) &&
-      tilingMistake(world.leaders().map(info => info.region)) === undefined
+      checkTiling(world.leaders().map(info => info.region)) === undefined
     const until = world.scheduler.now + recoverMsMax
     do {
       if (world.scheduler.now > until) throw new OracleFailure('a healed cluster serves', 'sim/program/run.ts', describeState(world))

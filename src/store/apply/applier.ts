@@ -72,7 +72,7 @@ export type Applied =
  * What a split does with a new region on this store. Usually it is created. During replay after a crash, the store may know
  * that its peer was removed later, and then the split deletes its rows at once.
  */
-export type ChildFate = 'create' | 'gone'
+export type ChildAction = 'create' | 'gone'
 
 /** The column families that hold a region's rows, in ascending order. */
 export const rowFamilies = [Cf.Default, Cf.Lock, Cf.Write] as const
@@ -95,7 +95,7 @@ interface Mark {
 export interface ApplierPorts {
   readonly engine: Engine
   readonly evaluator: ApplyEvaluator
-  readonly fateOf: (child: Region) => ChildFate
+  readonly childAction: (child: Region) => ChildAction
   readonly diskTimes?: DiskTimes | undefined
   /** Called before the rows of a range are deleted, while their size can still be measured. */
   readonly onClearing?: (range: Pick<Region, 'startKey' | 'endKey'>) => void
@@ -349,7 +349,7 @@ export class Applier {
       startKey = endKey
     }
     for (const child of regions) {
-      if (this.#ports.fateOf(child) === 'create') writeNewRegion(this.#writer, child, inheritedFacts(state.merge))
+      if (this.#ports.childAction(child) === 'create') writeNewRegion(this.#writer, child, inheritedFacts(state.merge))
       else this.deleteRows(this.#writer, child)
     }
     state.region = { ...old, startKey, epoch }

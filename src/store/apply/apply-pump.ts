@@ -38,7 +38,7 @@ export class ApplyPump {
   readonly #events: PumpEvents
   readonly #peers = new Set<Peer>()
   #waitingBytes = 0
-  #isHungry = false
+  #hasBacklog = false
 
   constructor(shared: StoreShared, events: PumpEvents) {
     this.#shared = shared
@@ -50,7 +50,7 @@ export class ApplyPump {
   /** Whether Raft should stop handing out committed entries for now. */
   get isFull(): boolean { return this.pendingBytes >= this.#shared.config.applyPendingBytesMax }
   /** Whether the last turn ran out of budget with entries left to apply. */
-  get isHungry(): boolean { return this.#isHungry }
+  get hasBacklog(): boolean { return this.#hasBacklog }
 
   take(peer: Peer, { entries, responses }: Pick<Message, 'entries' | 'responses'>): void {
     const last = entries[entries.length - 1]
@@ -81,13 +81,13 @@ export class ApplyPump {
 
   // hot path: bench put
   run(): void {
-    this.#isHungry = false
+    this.#hasBacklog = false
     const { applier, env } = this.#shared
     const turn = { bytes: 0, deadlineMs: this.#peers.size === 0 ? 0 : env.clock.monotonicMs() + storeLimits.applyTurnMs }
     for (const peer of this.#peers) {
       const isDone = this.#apply(peer, turn)
       if (isDone) this.#peers.delete(peer)
-      else if (this.#isHungry) {
+      else if (this.#hasBacklog) {
         // Move this peer to the back, so that the others go first in the next turn.
         this.#peers.delete(peer)
         this.#peers.add(peer)
@@ -163,7 +163,7 @@ export class ApplyPump {
   }
 
   #stop(): false {
-    this.#isHungry = true
+    this.#hasBacklog = true
     return false
   }
 

@@ -28,7 +28,7 @@ export interface ApplyState {
  * - `created`: a peer with this id exists, perhaps without data.
  * - `initial`: like `created`, plus the bootstrap region, in case the engine loses it in a crash.
  * - `applying`: a Raft snapshot is being installed. The region's data in the engine is valid only if it is at `index`.
- *   `swallowed` lists the peers of regions that were merged into this one, which are deleted with its old rows.
+ *   `absorbed` lists the peers of regions that were merged into this one, which are deleted with its old rows.
  * - `tombstone`: this peer id and all lower ones are destroyed permanently. `into` is the region that it was merged into, if any.
  * - `invited`: a message from a region at `confVer` created the peer, and it has no data yet.
  * - `ending`: unsafe recovery is about to give its rows to new regions (unsafe-recovery.ts). The peer exists as long as the engine has
@@ -38,14 +38,14 @@ export type LogRecord =
   | { readonly state: 'created' | 'ending'; readonly peerId: PeerId }
   | { readonly state: 'initial'; readonly peerId: PeerId; readonly region: Region }
   | { readonly state: 'applying'; readonly peerId: PeerId; readonly index: LogIndex; readonly term: Term
-      readonly region: Region; readonly swallowed?: readonly Swallowed[] }
+      readonly region: Region; readonly absorbed?: readonly AbsorbedPeer[] }
   | { readonly state: 'tombstone'; readonly peerId: PeerId; readonly into?: RegionId | undefined }
   | { readonly state: 'invited'; readonly peerId: PeerId; readonly confVer: number }
 
-export type Swallowed = Pick<Doomed, 'regionId' | 'peerId'>
+export type AbsorbedPeer = Pick<DestroyedPeer, 'regionId' | 'peerId'>
 
 /** A destroyed peer whose rows, metadata or log are not fully deleted yet. */
-export interface Doomed {
+export interface DestroyedPeer {
   readonly regionId: RegionId
   readonly peerId: PeerId
   readonly region: Region | undefined
@@ -128,16 +128,16 @@ export function decodeRegion(bytes: Uint8Array): Region {
 
 export function encodeLogRecord(record: LogRecord): Uint8Array {
   const { state, peerId } = record
-  const swallowed = state === 'applying' ? record.swallowed ?? [] : []
+  const absorbed = state === 'applying' ? record.absorbed ?? [] : []
   const into = state === 'tombstone' ? record.into : undefined
-  const written = into !== undefined ? 'merged' : swallowed.length > 0 ? 'swallowing' : state
+  const written = into !== undefined ? 'merged' : absorbed.length > 0 ? 'swallowing' : state
   const writer = new ByteWriter('wide').u8(recordVersion).u8(states.indexOf(written)).uint(peerId)
   if (state === 'applying') writer.uint(record.index).uint(record.term)
   if (state === 'invited') writer.uint(record.confVer)
   if (state === 'initial' || state === 'applying') writeRegion(writer, record.region)
   if (into !== undefined) writer.uint(into)
-  if (swallowed.length > 0) writer.uint(swallowed.length)
-  for (const one of swallowed) writer.uint(one.regionId).uint(one.peerId)
+  if (absorbed.length > 0) writer.uint(absorbed.length)
+  for (const one of absorbed) writer.uint(one.regionId).uint(one.peerId)
   return writer.finish()
 }
 
@@ -166,14 +166,14 @@ function readRest(reader: ByteReader, state: (typeof states)[number] | undefined
       const record = {
         state: 'applying', peerId: id, index: logIndex(reader.uint()), term: term(reader.uint()), region: readRegion(reader),
       } as const
-      return state === 'applying' ? record : { ...record, swallowed: readSwallowed(reader) }
+      return state === 'applying' ? record : { ...record, absorbed: readAbsorbed(reader) }
     }
     default: throw new StorageError('corruption', 'peer record of an unknown state')
   }
 }
 
-function readSwallowed(reader: ByteReader): Swallowed[] {
-  const all: Swallowed[] = []
+function readAbsorbed(reader: ByteReader): AbsorbedPeer[] {
+  const all: AbsorbedPeer[] = []
   for (let left = reader.uint(); left > 0; left--) all.push({ regionId: regionId(reader.uint()), peerId: peerId(reader.uint()) })
   return all
 }

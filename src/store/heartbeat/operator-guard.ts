@@ -13,17 +13,17 @@ const majorityOf = (voters: number): number => Math.floor(voters / 2) + 1
  * @param silentMsMax  a replica that has sent nothing for longer counts as unavailable
  * @returns the reason to reject the operator for now, or undefined
  */
-export function operatorMistake(peer: Peer, operator: Operator, nowMs: number, silentMsMax: number): string | undefined {
-  if (operator.kind === 'transferLeader') return transferMistake(peer, operator.peer.peerId, nowMs, silentMsMax)
-  return membersMistake(peer, operator, one => peer.answers(one.peerId, nowMs, silentMsMax) && isCaughtUp(peer, one.peerId))
+export function validateOperator(peer: Peer, operator: Operator, nowMs: number, silentMsMax: number): string | undefined {
+  if (operator.kind === 'transferLeader') return validateTransfer(peer, operator.peer.peerId, nowMs, silentMsMax)
+  return validateMembers(peer, operator, one => peer.answers(one.peerId, nowMs, silentMsMax) && isCaughtUp(peer, one.peerId))
 }
 
 /** Validates a membership change. @param isReady  whether a peer is responsive and caught up */
-export function membersMistake(peer: Peer, operator: Operator, isReady: IsReady): string | undefined {
+export function validateMembers(peer: Peer, operator: Operator, isReady: IsReady): string | undefined {
   if (operator.kind === 'splitRegion' || operator.kind === 'mergeRegion') return undefined
   const { peers } = peer.region!
   if (isJoint(peers)) return 'a joint membership change is in progress'
-  if (operator.kind === 'changePeers') return jointMistake(peer, operator, isReady)
+  if (operator.kind === 'changePeers') return validateJoint(peer, operator, isReady)
   const subject = peers.find(one => one.peerId === operator.peer.peerId)
   const voters = peers.filter(votes)
   const isForced = operator.isForced === true
@@ -34,7 +34,7 @@ export function membersMistake(peer: Peer, operator: Operator, isReady: IsReady)
       return there === undefined && subject === undefined ? undefined : 'the region already has this peer, or a peer on that store'
     }
     case 'promoteLearner': {
-      const mistake = promotionMistake(subject, isReady)
+      const mistake = validatePromotion(subject, isReady)
       return mistake ?? (isForced ? undefined : minorityText([...voters, subject!], isReady))
     }
     case 'removePeer': {
@@ -61,14 +61,14 @@ export function changesVoters(peer: Peer, operator: Operator): boolean {
 type IsReady = (one: PeerRef) => boolean
 
 /** Validates a joint change: both the new and the current voters must have an available majority. */
-function jointMistake(
+function validateJoint(
   peer: Peer, { peers: wanted, isForced }: Extract<Operator, { kind: 'changePeers' }>, isReady: IsReady,
 ): string | undefined {
   const { peers } = peer.region!
   const next = new Set(peers.filter(votes))
   for (const { peerId, role } of wanted) {
     const subject = peers.find(one => one.peerId === peerId)
-    const mistake = role === 'voter' ? promotionMistake(subject, isReady)
+    const mistake = role === 'voter' ? validatePromotion(subject, isReady)
       : subject?.role === 'voter' ? undefined : 'the peer to demote is not a voter'
     if (mistake !== undefined) return mistake
     if (role === 'voter') next.add(subject!)
@@ -79,7 +79,7 @@ function jointMistake(
   return isForced === true ? undefined : minorityText([...next], isReady) ?? minorityText(peers.filter(votes), isReady)
 }
 
-function promotionMistake(subject: PeerRef | undefined, isReady: IsReady): string | undefined {
+function validatePromotion(subject: PeerRef | undefined, isReady: IsReady): string | undefined {
   if (subject?.role !== 'learner') return 'the peer is not a learner'
   return isReady(subject) ? undefined : 'the learner is not responding, or has not caught up'
 }
@@ -89,7 +89,7 @@ function minorityText(voters: readonly PeerRef[], isReady: IsReady): string | un
   return left >= majorityOf(voters.length) ? undefined : `only ${left} of ${voters.length} voters would be available`
 }
 
-export function transferMistake(peer: Peer, to: PeerId, nowMs: number, silentMsMax: number): string | undefined {
+export function validateTransfer(peer: Peer, to: PeerId, nowMs: number, silentMsMax: number): string | undefined {
   const target = peer.region?.peers.find(one => one.peerId === to)
   if (target === undefined || !keepsVote(target)) return 'the target is not a voter, or is being demoted'
   return peer.answers(to, nowMs, silentMsMax) ? undefined : 'the target is not responding'

@@ -4,7 +4,7 @@ import type { Operator, ReceivedOperator } from '../../wire/messages.js'
 import { storeLimits } from '../config.js'
 import type { HandOver } from '../peer/hand-over.js'
 import type { MemberChange } from '../membership/members.js'
-import { changesVoters, membersMistake, operatorMistake } from './operator-guard.js'
+import { changesVoters, validateMembers, validateOperator } from './operator-guard.js'
 import type { Merges } from '../merge/merges.js'
 import type { Peer } from '../peer/peer.js'
 import type { StoreShared } from '../shared.js'
@@ -65,7 +65,7 @@ export class Operators {
     const look = (): void => {
       const { region } = peer
       const isOver = region === undefined || peer.isRemoved || !peer.isLeader || !sameEpoch(region.epoch, operator.epoch)
-      const mistake = isOver ? undefined : membersMistake(peer, operator, one => peer.hasEntry(one.peerId, mark))
+      const mistake = isOver ? undefined : validateMembers(peer, operator, one => peer.hasEntry(one.peerId, mark))
       const isLate = this.#shared.env.clock.monotonicMs() >= deadlineMs
       if (mistake !== undefined && !isLate) return this.#shared.later(storeLimits.votesPollMs, look)
       peer.isCountingVotes = false
@@ -111,7 +111,7 @@ export class Operators {
     if (operator.kind === 'changePeers' && !this.#shared.supports('jointMembers')) return 'not every node supports joint consensus'
     // Changing the target's epoch would abort the merge, for which the source's writes have already been blocked.
     if (operator.kind !== 'transferLeader' && this.#tools.merges.isAwaited(peer)) return 'the region is the target of a merge in progress'
-    return operatorMistake(peer, operator, this.#shared.env.clock.monotonicMs(), this.#tools.handOver.silentMsMax)
+    return validateOperator(peer, operator, this.#shared.env.clock.monotonicMs(), this.#tools.handOver.silentMsMax)
   }
 
   /**

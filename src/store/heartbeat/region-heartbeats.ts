@@ -80,7 +80,7 @@ export class RegionHeartbeats {
    */
   resend(): void {
     // A digest claims to cover all of the store's leaders, which a store that has just started does not know yet.
-    if (!this.#hasReported) return this.#tellAll()
+    if (!this.#hasReported) return this.#reportAll()
     const reportedAtMs = (peer: Peer): number => this.#reported.get(peer)?.atMs ?? 0
     this.#toResend = [...this.#shared.peers.values()].filter(peer => peer.isLeader)
       .sort((left, right) => reportedAtMs(left) - reportedAtMs(right))
@@ -113,7 +113,7 @@ export class RegionHeartbeats {
   }
 
   /** Sends a heartbeat for every region, because PD may know none. Unchanged regions repeat their last heartbeat. */
-  #tellAll(): void {
+  #reportAll(): void {
     this.#toResend = []
     for (const peer of this.#shared.peers.values()) if (peer.isLeader) this.#due.add(peer)
     if (!this.#isSendScheduled) this.#beat()
@@ -161,7 +161,7 @@ export class RegionHeartbeats {
     this.#shared.deps.pd.regionHeartbeat(beats, (operators, isKnown) => {
       this.#shared.guarded(() => {
         for (const operator of operators) this.#events.onOperator(operator)
-        if (isKnown === false) this.#tellAll()
+        if (isKnown === false) this.#reportAll()
       })
     }, isReport ? this.#led : undefined)
   }

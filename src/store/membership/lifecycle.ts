@@ -9,16 +9,16 @@ import { message as raftMessage } from '../../raft/message.js'
 import { MessageType } from '../../raft/types.js'
 import type { RaftEnvelope } from '../../wire/messages.js'
 import { deleteRecords } from '../apply/applier.js'
-import type { Applied, ChildFate } from '../apply/applier.js'
+import type { Applied, ChildAction } from '../apply/applier.js'
 import { storeLimits } from '../config.js'
 import { StalePeers } from './stale-peers.js'
 import { changeText } from './members.js'
 import { freshHardState, Peer } from '../peer/peer.js'
 import type { PeerContext } from '../peer/peer.js'
-import { birthHardState } from '../recovery/recovery.js'
+import { initialHardState } from '../recovery/recovery.js'
 import type { StoreShared } from '../shared.js'
 import { decodeLogRecord, encodeLogRecord } from '../apply/state-records.js'
-import type { Doomed, LogRecord } from '../apply/state-records.js'
+import type { DestroyedPeer, LogRecord } from '../apply/state-records.js'
 import type { Turn } from '../turn.js'
 
 /** The message types that create a peer when they arrive for a region that this store does not have. */
@@ -39,7 +39,7 @@ export class Lifecycle {
   readonly #parked = new Map<RegionId, { readonly envelope: RaftEnvelope; readonly atMs: number }[]>()
   #parkedCount = 0
   /** The regions of peers that messages created. Those that have since been initialized are pruned when the set is full. */
-  readonly #unborn = new Set<RegionId>()
+  readonly #uninitialized = new Set<RegionId>()
   readonly #stalePeers: StalePeers
 
   constructor(shared: StoreShared, context: PeerContext, turn: Turn, onChanged: (peer: Peer) => void) {
@@ -107,11 +107,11 @@ export class Lifecycle {
     if (region === undefined) return false
     if (region.peers.some(one => one.peerId === from.peerId) || epoch.confVer >= region.epoch.confVer) return false
     if (!votes.has(message.type)) return false
-    this.#tellGone(peer, from, { ...message, context: emptyBytes })
+    this.#notifyRemoved(peer, from, { ...message, context: emptyBytes })
     return true
   }
 
-  #tellGone(peer: Peer, to: PeerRef, asked = raftMessage({
+  #notifyRemoved(peer: Peer, to: PeerRef, asked = raftMessage({
     type: MessageType.Heartbeat, from: peer.peerId, to: to.peerId, term: peer.node.term,
   })): void {
     this.#shared.deps.links.send(to.storeId, { ...peer.envelope(asked, to), isTombstone: true })
@@ -138,8 +138,8 @@ export class Lifecycle {
       if (votes.has(message.type)) this.#park(envelope)
       return undefined
     }
-    if (!this.#hasRoomForUnborn()) return undefined
-    this.#unborn.add(regionId)
+    if (!this.#canAddUninitialized()) return undefined
+    this.#uninitialized.add(regionId)
     const batch = this.#shared.log.batch()
     batch.state(regionId, LogStateKind.Region, encodeLogRecord({ state: 'invited', peerId: to.peerId, confVer }))
     this.#shared.log.append(batch, false, () => {})
@@ -176,13 +176,13 @@ export class Lifecycle {
     }
   }
 
-  #hasRoomForUnborn(): boolean {
-    if (this.#unborn.size < storeLimits.unbornMax) return true
-    for (const id of this.#unborn) {
+  #canAddUninitialized(): boolean {
+    if (this.#uninitialized.size < storeLimits.uninitializedMax) return true
+    for (const id of this.#uninitialized) {
       const peer = this.#shared.peers.get(id)
-      if (peer === undefined || peer.state !== undefined) this.#unborn.delete(id)
+      if (peer === undefined || peer.state !== undefined) this.#uninitialized.delete(id)
     }
-    return this.#unborn.size < storeLimits.unbornMax
+    return this.#uninitialized.size < storeLimits.uninitializedMax
   }
 
   #takeParked(id: RegionId): readonly RaftEnvelope[] {
@@ -203,13 +203,13 @@ export class Lifecycle {
     for (const region of regions.slice(0, -1)) {
       env.log('info', 'region.split', { region: parent.regionId, new: region.regionId, version: region.epoch.version })
       const self = peerOnStore(region, this.#shared.deps.storeId)
-      if (self !== undefined && this.fateOf(region) === 'create') this.#bear(parent, region, self)
+      if (self !== undefined && this.childAction(region) === 'create') this.#bear(parent, region, self)
     }
     this.#onChanged(parent)
   }
 
   /** Whether a split should create its child on this store. Not if the child's peer was destroyed or replaced by a newer one. */
-  fateOf(child: Region): ChildFate {
+  childAction(child: Region): ChildAction {
     const self = peerOnStore(child, this.#shared.deps.storeId)
     if (self === undefined) return 'gone'
     const tombstone = this.#tombstoneOf(child.regionId)
@@ -222,9 +222,9 @@ export class Lifecycle {
   #bear(parent: Peer, region: Region, self: PeerRef): void {
     const { log, table } = this.#shared
     const { regionId } = region
-    const isGuarded = this.#replaceUnborn(regionId)
+    const isGuarded = this.#replaceUninitialized(regionId)
     const batch = log.batch()
-    const hardState = birthHardState(log, batch, region, self.peerId)
+    const hardState = initialHardState(log, batch, region, self.peerId)
     const born = this.#turn.bear(batch)
     const state = this.#shared.applier.bear(region, parent.state!.merge)
     const peer = new Peer(this.#context, { regionId, self, state, hardState, guardVotes: isGuarded })
@@ -245,14 +245,14 @@ export class Lifecycle {
    * passes to the new peer, because a leader's lease may rely on it.
    * @returns whether its vote guard is active
    */
-  #replaceUnborn(id: RegionId): boolean {
-    const unborn = this.#shared.peers.get(id)
-    if (unborn === undefined) return false
-    assert(unborn.state === undefined && !unborn.isInstalling, () => `region ${id} exists before its split`)
-    unborn.isRemoved = true
+  #replaceUninitialized(id: RegionId): boolean {
+    const uninitialized = this.#shared.peers.get(id)
+    if (uninitialized === undefined) return false
+    assert(uninitialized.state === undefined && !uninitialized.isInstalling, () => `region ${id} exists before its split`)
+    uninitialized.isRemoved = true
     this.#shared.peers.delete(id)
-    this.abandon(unborn, 'replaced')
-    return unborn.node.guardTicksLeft > 0
+    this.abandon(uninitialized, 'replaced')
+    return uninitialized.node.guardTicksLeft > 0
   }
 
   // --- merge --------------------------------------------------------------------------------------------------------
@@ -273,7 +273,7 @@ export class Lifecycle {
   }
 
   /** Removes the peer of a merged region, whose range a Raft snapshot of `into` is about to replace; see SnapshotInstaller. */
-  swallow(id: RegionId, into: RegionId): Doomed {
+  swallow(id: RegionId, into: RegionId): DestroyedPeer {
     const { peerId, region } = this.dissolve(id)
     return { regionId: id, peerId, region, into }
   }
@@ -292,9 +292,9 @@ export class Lifecycle {
   }
 
   /** Deletes the logs of the peers that a snapshot replaced. The snapshot is flushed, and their tombstones are durable. */
-  onSwallowed(peer: Peer): void {
-    for (const { regionId } of peer.swallowed) this.#forgetLog(regionId)
-    peer.swallowed = []
+  onAbsorbed(peer: Peer): void {
+    for (const { regionId } of peer.absorbed) this.#forgetLog(regionId)
+    peer.absorbed = []
   }
 
   // --- members ------------------------------------------------------------------------------------------------------
@@ -328,7 +328,7 @@ export class Lifecycle {
       if (wasLeader) this.#shared.env.log('info', 'peer.removed-itself', { region: peer.regionId, peer: peer.peerId })
       else this.#shared.applier.whenVisible(() => { this.destroy(peer, 'removed') })
       // Raft sends nothing more to a removed peer, so notify it explicitly.
-    } else if (peer.isLeader) this.#tellGone(peer, gone)
+    } else if (peer.isLeader) this.#notifyRemoved(peer, gone)
   }
 
   /** Handles PD's view of a region, which was requested because the peer has not had a leader for a long time. */
@@ -358,11 +358,11 @@ export class Lifecycle {
     if (peer.commitUnsaved && peer.state !== undefined) this.#turn.saveCommit(peer)
     this.tombstone(peer)
     // Also destroy the merged peers that a snapshot was about to replace, since it will not be installed.
-    for (const one of peer.swallowed) this.tombstone(one)
+    for (const one of peer.absorbed) this.tombstone(one)
   }
 
   /** Writes a tombstone and then deletes the rows. Also used after a restart, to finish an interrupted destruction. */
-  tombstone({ regionId, peerId, region, into }: Doomed): void {
+  tombstone({ regionId, peerId, region, into }: DestroyedPeer): void {
     const { log } = this.#shared
     const batch = log.batch()
     batch.state(regionId, LogStateKind.Region, encodeLogRecord({ state: 'tombstone', peerId, into }))

@@ -7,7 +7,7 @@ import type { Message, NodeId } from '../../raft/types.js'
 import { storeLimits } from '../config.js'
 
 /** The state of the sending peer that Removals needs. */
-export interface Speaker {
+export interface Sender {
   readonly regionId: RegionId
   readonly state: { readonly appliedIndex: LogIndex } | undefined
   readonly isLeader: boolean
@@ -28,7 +28,7 @@ export class Removals {
 
   /** Returns `message`, with its commit index lowered if it would reveal the receiver's removal. */
   // hot path: bench put
-  withheld(peer: Speaker, message: Message): Message {
+  withheld(peer: Sender, message: Message): Message {
     const applied = peer.state?.appliedIndex ?? logIndex(0)
     // A leader that has just stepped down has reset pendingConfIndex, but may still have messages to send.
     const isPending = !peer.isLeader || peer.node.pendingConfIndex > applied
@@ -39,7 +39,7 @@ export class Removals {
   }
 
   /** Finds the removals that are committed but not applied yet. */
-  #look(peer: Speaker, applied: LogIndex, commit: LogIndex): void {
+  #look(peer: Sender, applied: LogIndex, commit: LogIndex): void {
     this.#found = this.#found.filter(one => one.index > applied)
     let low = plus(logIndex(Math.max(applied, this.#seenTo)), 1)
     while (low <= commit) {

@@ -6,7 +6,7 @@ import { readTs, tsBytes, writeTs } from '../../common/ts-codec.js'
 import { message as raftMessage } from '../../raft/message.js'
 import { MessageType } from '../../raft/types.js'
 import type { RaftEnvelope } from '../../wire/messages.js'
-import { hasTaken, takerOf } from '../merge/merge-records.js'
+import { hasTaken, mergedInto } from '../merge/merge-records.js'
 import type { Peer } from '../peer/peer.js'
 import type { StoreShared } from '../shared.js'
 import type { Turn } from '../turn.js'
@@ -62,7 +62,7 @@ export class StalePeers {
    * @returns whether the sender was notified of the merge
    */
   answer({ regionId, from, to, epoch, message }: RaftEnvelope, into: RegionId | undefined, there: readonly Region[]): boolean {
-    const heir = into ?? this.#heirAmong(there, regionId)
+    const heir = into ?? this.#successorAmong(there, regionId)
     if (heir === undefined) return false
     const context = new Uint8Array(tsBytes)
     writeTs(context, 0, ts(BigInt(heir)))
@@ -75,10 +75,10 @@ export class StalePeers {
     return true
   }
 
-  #heirAmong(there: readonly Region[], id: RegionId): RegionId | undefined {
+  #successorAmong(there: readonly Region[], id: RegionId): RegionId | undefined {
     for (const { regionId } of there) {
       const state = this.#shared.peers.get(regionId)?.state
-      const taker = state === undefined ? undefined : takerOf(state.merge, id)
+      const taker = state === undefined ? undefined : mergedInto(state.merge, id)
       if (taker !== undefined) return taker
     }
     return undefined

@@ -106,8 +106,8 @@ interface Descent {
 }
 
 /** The region that `id` was merged into, according to this history. */
-export const takerOf = ({ taken }: MergeFacts, id: RegionId): RegionId | undefined => taken.find(one => one.regionId === id)?.by
-export const hasTaken = (facts: MergeFacts, id: RegionId): boolean => takerOf(facts, id) !== undefined
+export const mergedInto = ({ taken }: MergeFacts, id: RegionId): RegionId | undefined => taken.find(one => one.regionId === id)?.by
+export const hasTaken = (facts: MergeFacts, id: RegionId): boolean => mergedInto(facts, id) !== undefined
 
 // --- entries -----------------------------------------------------------------------------------------------------
 

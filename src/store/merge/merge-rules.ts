@@ -67,9 +67,9 @@ export const isAttempt = (source: Shaped | undefined, entry: Entry): boolean =>
  * The outcome of an attempt, as one replica of the target knows it. `open`: undecided so far. `taken` and `void` are final. `unknown`: it
  * is decided, but the replica's bounded history no longer has the outcome.
  */
-export type MergeFate = 'open' | 'taken' | 'void' | 'unknown'
+export type MergeOutcome = 'open' | 'taken' | 'void' | 'unknown'
 
-export function mergeFate({ epoch }: Merging, source: RegionId, { region, merge }: Shaped): MergeFate {
+export function mergeOutcome({ epoch }: Merging, source: RegionId, { region, merge }: Shaped): MergeOutcome {
   if (hasTaken(merge, source)) return 'taken'
   const { confVer, version } = region.epoch
   if (confVer <= epoch.confVer && version <= epoch.version) return 'open'
@@ -77,8 +77,8 @@ export function mergeFate({ epoch }: Merging, source: RegionId, { region, merge 
   return Math.min(merge.takenSince, merge.taken[0]?.version ?? Infinity) <= epoch.version ? 'void' : 'unknown'
 }
 
-/** Like mergeFate, from a region that absorbed the target or was split from one that did. undefined if it is neither. */
-export function mergeFateOfHeir({ target }: Merging, source: RegionId, { merge }: Shaped): MergeFate | undefined {
+/** Like mergeOutcome, from a region that absorbed the target or was split from one that did. undefined if it is neither. */
+export function mergeOutcomeAtSuccessor({ target }: Merging, source: RegionId, { merge }: Shaped): MergeOutcome | undefined {
   if (hasTaken(merge, source)) return 'taken'
   const death = merge.taken.find(one => one.regionId === target)
   return death === undefined ? undefined : merge.takenSince <= death.version ? 'void' : 'unknown'

@@ -10,8 +10,8 @@ import type { HandOver } from '../peer/hand-over.js'
 import type { Lifecycle } from '../membership/lifecycle.js'
 import { decodeCommitMerge, encodeCommitMerge, encodePrepareMerge, encodeRollbackMerge, hasTaken, prepareOf } from './merge-records.js'
 import type { CommitMerge, Merging } from './merge-records.js'
-import { mergeFate, mergeFateOfHeir, takes, unequalText } from './merge-rules.js'
-import type { MergeFate } from './merge-rules.js'
+import { mergeOutcome, mergeOutcomeAtSuccessor, takes, unequalText } from './merge-rules.js'
+import type { MergeOutcome } from './merge-rules.js'
 import type { Peer } from '../peer/peer.js'
 import type { StoreShared } from '../shared.js'
 import type { Turn } from '../turn.js'
@@ -144,7 +144,7 @@ export class Merges {
   isAwaited(target: Peer): boolean {
     for (const source of this.#frozen.keys()) {
       const merging = mergingOf(source)
-      if (merging?.target === target.regionId && this.#fateOf(source, merging) === 'open') return true
+      if (merging?.target === target.regionId && this.#outcomeOf(source, merging) === 'open') return true
     }
     return false
   }
@@ -224,25 +224,25 @@ export class Merges {
   #destroy(source: Peer): void { this.#ports.lifecycle.destroy(source, 'its region was merged') }
 
   #drive(source: Peer, merging: Merging, frozen: Frozen): void {
-    const fate = this.#fateOf(source, merging)
-    if (fate === 'unknown') frozen.decidedIn ??= source.node.term
-    if (fate === 'taken') this.#destroy(source)
-    else if (fate === 'open') this.#commit(source, merging, frozen)
-    else if (fate === 'void' || hasSurvivedEverywhere(source, frozen)) this.#rollBack(source, merging, frozen)
+    const outcome = this.#outcomeOf(source, merging)
+    if (outcome === 'unknown') frozen.decidedIn ??= source.node.term
+    if (outcome === 'taken') this.#destroy(source)
+    else if (outcome === 'open') this.#commit(source, merging, frozen)
+    else if (outcome === 'void' || hasSurvivedEverywhere(source, frozen)) this.#rollBack(source, merging, frozen)
     // Another store may know more about the target, and a new term can prove that the source has survived.
     else if (source.isLeader && this.#nowMs - frozen.sinceMs > storeLimits.mergeFreshMs) this.#ports.handOver.handOverToAny(source)
   }
 
   /** From the local replica of the target, or of the region that absorbed it. undefined: this store has no trace of either. */
-  #fateOf({ regionId, region, self }: Peer, merging: Merging): MergeFate | undefined {
+  #outcomeOf({ regionId, region, self }: Peer, merging: Merging): MergeOutcome | undefined {
     const { shared: { peers }, lifecycle } = this.#ports
     const target = peers.get(merging.target)?.state
-    if (target !== undefined) return mergeFate(merging, regionId, target)
+    if (target !== undefined) return mergeOutcome(merging, regionId, target)
     const end = lifecycle.endOf(merging.target)
     for (const id of [end?.into ?? [], this.#neighbours(region!).map(neighbour => neighbour.regionId)].flat()) {
       const state = peers.get(id)?.state
-      const fate = state && mergeFateOfHeir(merging, regionId, state)
-      if (fate !== undefined) return fate
+      const outcome = state && mergeOutcomeAtSuccessor(merging, regionId, state)
+      if (outcome !== undefined) return outcome
     }
     // In the attempt's epoch the target had a voter wherever the source has one. A voter is created before it is promoted, and destroyed
     // only after a merge or a membership change, so its tombstone proves that the epoch has ended. A learner's may be a predecessor's.

@@ -7,7 +7,7 @@ import type { RequestContext } from '../../wire/messages.js'
 import { storeLimits } from '../config.js'
 import type { PeerOrder } from './leader-choice.js'
 import { LogWarming } from './log-warming.js'
-import { transferMistake } from '../heartbeat/operator-guard.js'
+import { validateTransfer } from '../heartbeat/operator-guard.js'
 import type { Peer } from './peer.js'
 import type { StoreShared } from '../shared.js'
 import type { Turn } from '../turn.js'
@@ -41,7 +41,7 @@ export class HandOver {
     const target = peerOnStore(peer.region, to)
     if (target === undefined || !keepsVote(target)) return done(invalid(`region ${context.regionId} has no voter on store ${to}`))
     if (target.peerId === peer.peerId) return done(undefined)
-    const mistake = transferMistake(peer, target.peerId, this.#shared.env.clock.monotonicMs(), this.silentMsMax)
+    const mistake = validateTransfer(peer, target.peerId, this.#shared.env.clock.monotonicMs(), this.silentMsMax)
     if (mistake !== undefined) return done({ kind: 'ServerIsBusy', reason: mistake, backoffMs: 1_000 })
     if (!this.handOver(peer, target)) return done({ kind: 'ServerIsBusy', reason: 'the target lags too far behind', backoffMs: 100 })
     const askedIn = peer.node.term
@@ -99,14 +99,14 @@ export class HandOver {
     const order = this.#shared.leaderChoice.order(peer)
     const compare: PeerOrder = (left, right) => isDamaged(left) - isDamaged(right) || order(left, right)
     const able = voters.filter(one => orAny || isDamaged(one) === 0)
-    const heirs = able.filter(one => progress.get(one.peerId)?.recentActive === true).sort((left, right) =>
+    const transferees = able.filter(one => progress.get(one.peerId)?.recentActive === true).sort((left, right) =>
       compare(left, right) || (progress.get(right.peerId)?.match ?? 0) - (progress.get(left.peerId)?.match ?? 0))
     // Raft clears `recentActive` at each quorum check. The caller retries, so a better voter gets the time to respond again.
     const { env, config: { electionTicksMin, tickMs } } = this.#shared
     const isAwaited = (one: PeerRef): boolean =>
-      compare(one, heirs[0]!) < 0 && peer.answers(one.peerId, env.clock.monotonicMs(), electionTicksMin * tickMs) && !peer.isAsleep
-    if (heirs.length === 0 || able.some(isAwaited)) return undefined
-    return heirs.find(heir => this.handOver(peer, heir, { isUrgent: true }))?.peerId
+      compare(one, transferees[0]!) < 0 && peer.answers(one.peerId, env.clock.monotonicMs(), electionTicksMin * tickMs) && !peer.isAsleep
+    if (transferees.length === 0 || able.some(isAwaited)) return undefined
+    return transferees.find(transferee => this.handOver(peer, transferee, { isUrgent: true }))?.peerId
   }
 }
 

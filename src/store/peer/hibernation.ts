@@ -78,7 +78,7 @@ export class Hibernation {
 
   /** Wakes the replica for any message but a hibernation heartbeat. Call it before the message is stepped. */
   disturb(peer: Peer, message: Message): void {
-    if (!peer.isAsleep || isLullaby(peer, message)) return
+    if (!peer.isAsleep || isSleepRequest(peer, message)) return
     this.#wake(peer)
     const { leaderRef: leader, isLeader, peerId, node } = peer
     if (message.type !== MessageType.PreVote || isLeader || leader === undefined) return
@@ -99,7 +99,7 @@ export class Hibernation {
   }
 
   #count(peer: Peer, id: PeerId, message: Message): void {
-    if (!isLullaby(peer, message)) return void peer.resting.delete(id)
+    if (!isSleepRequest(peer, message)) return void peer.resting.delete(id)
     peer.resting.add(id)
     const isAgreed = peer.region!.peers.every(one => one.peerId === peer.peerId || peer.resting.has(one.peerId))
     if (isAgreed && peer.restIndex === peer.node.lastIndex) peer.isAsleep = true
@@ -107,15 +107,15 @@ export class Hibernation {
 
   #maySleep(peer: Peer, leaderStore: StoreId, message: Message): boolean {
     const { node, state } = peer
-    return isLullabyAt(peer, message, node.lastIndex) && node.lead === message.from && node.committed === message.index
+    return isSleepRequestAt(peer, message, node.lastIndex) && node.lead === message.from && node.committed === message.index
       && state?.visibleIndex === message.index && !peer.isUnsettled && this.#linked.has(leaderStore)
   }
 }
 
-const isLullaby = (peer: Peer, message: Message): boolean => isLullabyAt(peer, message, peer.restIndex)
+const isSleepRequest = (peer: Peer, message: Message): boolean => isSleepRequestAt(peer, message, peer.restIndex)
 
 /** A heartbeat's `index` proposes to sleep at that index, and a response's `index` confirms it. Peer.worded sets them. */
-function isLullabyAt({ node }: Peer, { type, term, index, context }: Message, restIndex: number): boolean {
+function isSleepRequestAt({ node }: Peer, { type, term, index, context }: Message, restIndex: number): boolean {
   return (type === MessageType.Heartbeat || type === MessageType.HeartbeatResponse) && term === node.term && context.length === 0
     && index === restIndex && restIndex > 0
 }

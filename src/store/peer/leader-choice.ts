@@ -28,10 +28,10 @@ export class LeaderChoice {
    */
   byPlacement({ region }: Replica, peers: readonly PeerRef[] = region?.peers ?? []): PeerOrder {
     const { topology } = this.#shared.deps
-    const misfits = region && topology?.leaderMisfits(region.startKey, peers)
+    const penalties = region && topology?.leaderPenalties(region.startKey, peers)
     const bar = ({ storeId }: PeerRef): number => Number(topology?.isBarred(storeId) === true)
-    const misfit = ({ storeId }: PeerRef): number => misfits?.get(storeId) ?? 0
-    return (left, right) => bar(left) - bar(right) || misfit(left) - misfit(right)
+    const penalty = ({ storeId }: PeerRef): number => penalties?.get(storeId) ?? 0
+    return (left, right) => bar(left) - bar(right) || penalty(left) - penalty(right)
   }
 
   /**

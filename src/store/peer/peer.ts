@@ -8,7 +8,7 @@ import type { PeerRef, Region } from '../../common/region.js'
 import { err } from '../../common/result.js'
 import type { RaftLog } from '../../engine/api.js'
 import { Driver } from '../../raft/driver.js'
-import type { Whereabouts } from '../../raft/driver.js'
+import type { Locality } from '../../raft/driver.js'
 import type { RawNode } from '../../raft/raw-node.js'
 import type { Ticks } from '../../raft/ticks.js'
 import { MessageType } from '../../raft/types.js'
@@ -30,7 +30,7 @@ import { encodeData, PendingProposals, takeEntry } from './proposals.js'
 import type { AdminDone } from './proposals.js'
 import type { RegionLoad } from '../split/region-load.js'
 import { Removals } from '../membership/removals.js'
-import type { Doomed } from '../apply/state-records.js'
+import type { DestroyedPeer } from '../apply/state-records.js'
 import type { QueuedWrite, WriteLedger } from '../write/write-ledger.js'
 import { isOvertaken } from '../write/write-watch.js'
 import type { WriteWatch } from '../write/write-watch.js'
@@ -61,7 +61,7 @@ export interface PeerContext {
 }
 
 /** One replica: its Raft node, and the requests that wait for it. It does no I/O; the store's Turn does that for it. */
-export class Peer implements Whereabouts {
+export class Peer implements Locality {
   readonly regionId: RegionId
   readonly peerId: PeerId
   readonly driver: Driver
@@ -122,7 +122,7 @@ export class Peer implements Whereabouts {
   /** Another peer reported that this region was merged. The local target replica may not have applied that yet. */
   isOver = false
   /** The peers of merged regions whose rows the incoming Raft snapshot replaces, along with this peer's. */
-  swallowed: readonly Doomed[] = []
+  absorbed: readonly DestroyedPeer[] = []
   /** The tick of the last message from a leader, or of the last membership check with PD. */
   heardTick: number
   lastReadMs = -Infinity
@@ -169,7 +169,7 @@ export class Peer implements Whereabouts {
       maxUncommittedEntriesSize: config.uncommittedBytesMax, maxInflightMessages: config.raftInflightMessagesMax,
       maxInflightBytes: Math.max(config.raftMessageBytesMax, storeLimits.inflightBytesMax),
       random: env.random, ticks: context.ticks, forwardProposals: false,
-      leaseTicks: config.leaseTicks, leaseMs: config.leaseMs, guardVotesAtStart: start.guardVotes, whereabouts: this,
+      leaseTicks: config.leaseTicks, leaseMs: config.leaseMs, guardVotesAtStart: start.guardVotes, locality: this,
     })
     this.node = this.driver.node
     this.#pace = new LeaderPace(this.driver, config)
@@ -425,7 +425,7 @@ export class Peer implements Whereabouts {
     const mistake = this.node.receive(this.#isAmnesic(message) ? { ...message, commit: logIndex(0) } : message)
     if (mistake !== undefined) return mistake
     this.deferral.onMessage(message, !this.awaiting.isEmpty)
-    if (message.type === MessageType.HeartbeatResponse) this.#hearHealth(from.peerId, message.reject)
+    if (message.type === MessageType.HeartbeatResponse) this.#onHealth(from.peerId, message.reject)
     if (this.region?.peers.some(peer => peer.peerId === from.peerId) === true) this.heardFrom.set(from.peerId, now)
     else this.#meet(from)
     if (message.type === MessageType.Append || message.type === MessageType.Heartbeat) this.heardTick = this.#context.ticks.now
@@ -433,7 +433,7 @@ export class Peer implements Whereabouts {
   }
 
   /** Raft never rejects a heartbeat, so the reject flag of a heartbeat response signals damaged rows. */
-  #hearHealth(id: PeerId, isDamaged: boolean): void {
+  #onHealth(id: PeerId, isDamaged: boolean): void {
     if (isDamaged) this.damaged.add(id)
     else if (this.damaged.size > 0) this.damaged.delete(id)
   }
@@ -474,9 +474,9 @@ export class Peer implements Whereabouts {
   worded(message: Message): Message {
     const { type, context } = message
     if (type === MessageType.HeartbeatResponse && this.isDamaged) return { ...message, reject: true }
-    const isLullaby = context.length === 0 && this.restIndex > 0 &&
+    const isSleepRequest = context.length === 0 && this.restIndex > 0 &&
       (this.isLeader ? type === MessageType.Heartbeat : type === MessageType.HeartbeatResponse && this.isAsleep)
-    return isLullaby ? { ...message, index: logIndex(this.restIndex) } : message
+    return isSleepRequest ? { ...message, index: logIndex(this.restIndex) } : message
   }
 
   isOn(storeId: StoreId, id: PeerId): boolean { return this.peerRef(id)?.storeId === storeId }

@@ -148,7 +148,7 @@ export class PendingProposals {
   /** Reports that an entry is committed and certain to take effect. */
   committed({ index, term }: EntryPlace): void {
     const pending = this.#list.find(one => one.index === index && one.term === term)
-    if (pending !== undefined) tellCommitted(pending)
+    if (pending !== undefined) notifyCommitted(pending)
   }
 
   /** Advances the traces of the entries up to `index` to `stage`, unless they are past it. */
@@ -181,7 +181,7 @@ export class PendingProposals {
     if (due === 0) return undefined
     const done = this.#list.splice(0, due)
     if (this.#isWatched) {
-      if (applied.kind === 'data') for (const one of done) if (one.index === index && one.term === term) tellCommitted(one)
+      if (applied.kind === 'data') for (const one of done) if (one.index === index && one.term === term) notifyCommitted(one)
       this.#isWatched = this.#list.length > 0
     }
     return () => {
@@ -213,7 +213,7 @@ export class PendingProposals {
     const error: ServerError = { kind: 'Undetermined', reason }
     for (const pending of this.#list.splice(0)) {
       answers.push(() => {
-        if (pending.isAnswered !== true) tellUndetermined(pending, error)
+        if (pending.isAnswered !== true) notifyUndetermined(pending, error)
         this.#settle(pending)
       })
     }
@@ -225,7 +225,7 @@ export class PendingProposals {
     for (const pending of this.#list) {
       if (pending.isAnswered === true || pending.proposedAtMs >= proposedBeforeMs) continue
       pending.isAnswered = true
-      answers.push(() => { tellUndetermined(pending, error) })
+      answers.push(() => { notifyUndetermined(pending, error) })
     }
   }
 
@@ -251,13 +251,13 @@ function enter(pending: Pending, stage: Stage, nowMs: number): void {
   for (const trace of pending.traces ??= tracesOf(pending.writes)) trace.enter(stage, nowMs)
 }
 
-function tellCommitted(pending: Pending): void {
+function notifyCommitted(pending: Pending): void {
   if (pending.isCommitted === true || pending.isAnswered === true) return
   pending.isCommitted = true
   for (const { options } of pending.writes) options.onCommitted?.({ index: pending.index, term: pending.term })
 }
 
-function tellUndetermined({ writes, admin }: Pending, error: ServerError): void {
+function notifyUndetermined({ writes, admin }: Pending, error: ServerError): void {
   for (const write of writes) write.done(err(error))
   admin?.(err(error))
 }

@@ -13,7 +13,7 @@ import type { Entry, HardState } from '../../raft/types.js'
 import { deleteRecords, initialApplied, visibleState, writeNewRegion } from '../apply/applier.js'
 import type { ReplicaState } from '../apply/applier.js'
 import { initialLog, storeLimits } from '../config.js'
-import { decodeCommitMerge, decodeMergeFacts, takerOf } from '../merge/merge-records.js'
+import { decodeCommitMerge, decodeMergeFacts, mergedInto } from '../merge/merge-records.js'
 import type { CommitMerge, MergeFacts } from '../merge/merge-records.js'
 import { takes } from '../merge/merge-rules.js'
 import { freshHardState } from '../peer/peer.js'
@@ -23,14 +23,14 @@ import {
   applyKey, decodeApplyState, decodeLogRecord, decodeRaftKey, decodeRegion, encodeLogRecord, mergeKey, mergeKeysEnd, mergeKeysStart,
   raftKeysEnd, raftKeysStart, regionKey,
 } from '../apply/state-records.js'
-import type { ApplyState, Doomed, LogRecord, Swallowed } from '../apply/state-records.js'
+import type { ApplyState, DestroyedPeer, LogRecord, AbsorbedPeer } from '../apply/state-records.js'
 
 export interface Recovered {
   readonly peers: readonly PeerStart[]
   /** Destroyed peers whose rows, metadata or log still need to be deleted. */
-  readonly doomed: readonly Doomed[]
+  readonly destroyed: readonly DestroyedPeer[]
   /** Peers whose metadata in the engine is unreadable. */
-  readonly lost: readonly Pick<Doomed, 'regionId' | 'peerId'>[]
+  readonly lost: readonly Pick<DestroyedPeer, 'regionId' | 'peerId'>[]
   /** Those of `peers` whose half-written snapshot was wiped; see SnapshotInstaller.settleWiped. */
   readonly wiped: readonly RegionId[]
   readonly entriesReplayed: number
@@ -43,7 +43,7 @@ const isDamage = (error: unknown): boolean => isUnreadable(error) && !(error ins
  * Creates the log of a new region at `initialLog`, unless it has one. After a crash the split that created the region is
  * replayed, and the region's own log already holds what it has done since.
  */
-export function birthHardState(log: RaftLog, batch: LogBatch, region: Region, self: PeerId): HardState {
+export function initialHardState(log: RaftLog, batch: LogBatch, region: Region, self: PeerId): HardState {
   const { regionId } = region
   const known = log.region(regionId)
   batch.state(regionId, LogStateKind.Region, encodeLogRecord({ state: 'created', peerId: self }))
@@ -79,7 +79,7 @@ export function writeFirstRegion({ log, engine, deps }: StoreShared, region: Reg
   const self = peerOnStore(region, deps.storeId)
   if (self === undefined) throw new Error('the first region has no peer on this store')
   const batch = log.batch()
-  birthHardState(log, batch, region, self.peerId)
+  initialHardState(log, batch, region, self.peerId)
   batch.state(region.regionId, LogStateKind.Region, encodeLogRecord({ state: 'initial', peerId: self.peerId, region }))
   log.append(batch, true, () => {})
   writeInitialState(engine, region)
@@ -108,7 +108,7 @@ export class Recovery {
       const state = this.#states.get(id)
       if (record.state === 'applying' && state !== undefined) this.#settleSnapshot(id, record, state)
       // The engine may have flushed the merge of the first region before the log synced its tombstone.
-      else if (record.state === 'initial' && state === undefined && this.#heirOf(id) === undefined) this.#refound(id, record.region)
+      else if (record.state === 'initial' && state === undefined && this.#successorOf(id) === undefined) this.#refound(id, record.region)
     }
     for (const state of this.#states.values()) this.#bearLog(state)
     this.#replayAll()
@@ -184,7 +184,7 @@ export class Recovery {
     const { log, env } = this.#shared
     const batch = log.batch()
     if (state.appliedIndex >= record.index) {
-      for (const one of record.swallowed ?? []) this.#entomb(one, id, batch)
+      for (const one of record.absorbed ?? []) this.#writeTombstone(one, id, batch)
       const hard = log.region(id)?.hardState ?? freshHardState
       batch.reset(id, state.appliedIndex, state.appliedTerm)
       const vote = hard.term >= state.appliedTerm ? hard.vote : 0 as PeerId
@@ -197,7 +197,7 @@ export class Recovery {
     env.log('info', 'recovery.snapshot', { region: id, index: record.index, found: state.appliedIndex })
   }
 
-  #entomb({ regionId, peerId }: Swallowed, into: RegionId, batch: LogBatch): void {
+  #writeTombstone({ regionId, peerId }: AbsorbedPeer, into: RegionId, batch: LogBatch): void {
     const tombstone: LogRecord = { state: 'tombstone', peerId, into }
     batch.state(regionId, LogStateKind.Region, encodeLogRecord(tombstone))
     this.#records.set(regionId, tombstone)
@@ -216,12 +216,12 @@ export class Recovery {
       const batch = log.batch()
       applier.deleteRows(writer, record.region)
       deleteRecords(writer, id)
-      for (const one of record.swallowed ?? []) {
+      for (const one of record.absorbed ?? []) {
         const state = this.#states.get(one.regionId)
         if (state !== undefined) applier.deleteRows(writer, state.region)
         deleteRecords(writer, one.regionId)
         this.#states.delete(one.regionId)
-        this.#entomb(one, id, batch)
+        this.#writeTombstone(one, id, batch)
       }
       engine.write(writer.finish())
       const hard = log.region(id)?.hardState ?? freshHardState
@@ -251,13 +251,13 @@ export class Recovery {
     const isDead = this.#records.get(region.regionId)?.state === 'tombstone'
     const isBorn = (log.region(region.regionId)?.lastIndex ?? 0) >= initialApplied.index
     if (self === undefined || isDead || isBorn || appliedIndex !== initialApplied.index) return
-    this.#writeBirth(region, self.peerId)
+    this.#writeInitialState(region, self.peerId)
   }
 
-  #writeBirth(region: Region, peer: PeerId): void {
+  #writeInitialState(region: Region, peer: PeerId): void {
     const { log } = this.#shared
     const batch = log.batch()
-    birthHardState(log, batch, region, peer)
+    initialHardState(log, batch, region, peer)
     log.append(batch, true, () => {})
     this.#records.set(region.regionId, { state: 'created', peerId: peer })
   }
@@ -345,18 +345,18 @@ export class Recovery {
       const isGone = record?.state === 'tombstone' && record.peerId >= self.peerId
       // Skip a destroyed peer, but recreate a merged one: the target's replay absorbs it again, or it is destroyed afterwards.
       if (isGone && record.into === undefined) continue
-      if (!isGone) this.#writeBirth(region, self.peerId)
+      if (!isGone) this.#writeInitialState(region, self.peerId)
       const state = this.#shared.applier.bear(region, parent)
       this.#states.set(region.regionId, state)
       open.add(state)
     }
   }
 
-  #sort(): Pick<Recovered, 'peers' | 'doomed' | 'lost'> {
+  #sort(): Pick<Recovered, 'peers' | 'destroyed' | 'lost'> {
     const { log, deps } = this.#shared
     const peers: PeerStart[] = []
-    const doomed: Doomed[] = []
-    const lost: Pick<Doomed, 'regionId' | 'peerId'>[] = []
+    const destroyed: DestroyedPeer[] = []
+    const lost: Pick<DestroyedPeer, 'regionId' | 'peerId'>[] = []
     const ids = new Set([...this.#states.keys(), ...this.#records.keys()])
     for (const id of [...ids].sort((left, right) => left - right)) {
       const state = this.#states.get(id)
@@ -369,13 +369,13 @@ export class Recovery {
       if (isGone || (state !== undefined && self === undefined)) {
         const isThere = state !== undefined || log.region(id)?.hardState !== undefined
         const into = record?.state === 'tombstone' ? record.into : undefined
-        if (isThere && record !== undefined) doomed.push({ regionId: id, peerId: record.peerId, region: state?.region, into })
+        if (isThere && record !== undefined) destroyed.push({ regionId: id, peerId: record.peerId, region: state?.region, into })
       } else if (state !== undefined && self !== undefined) {
         const hardState = { ...hard, commit: Math.max(hard.commit, state.appliedIndex) as LogIndex }
         peers.push({ regionId: id, self, state, hardState, guardVotes: true })
-      } else if (record !== undefined && (record.state === 'ending' || this.#heirOf(id) !== undefined)) {
+      } else if (record !== undefined && (record.state === 'ending' || this.#successorOf(id) !== undefined)) {
         // The engine flushed the merge or the unsafe recovery before the log synced the tombstone.
-        doomed.push({ regionId: id, peerId: record.peerId, region: undefined, into: this.#heirOf(id) })
+        destroyed.push({ regionId: id, peerId: record.peerId, region: undefined, into: this.#successorOf(id) })
       } else if (record !== undefined) {
         const hasLog = (log.region(id)?.lastIndex ?? 0) > 0
         // The region has a log but no state: its split follows an entry that cannot be applied, or its metadata is in a damaged block.
@@ -387,12 +387,12 @@ export class Recovery {
         peers.push({ regionId: id, self: known!, state: undefined, invitedAt: invitedAt(record), hardState: hard, guardVotes: true })
       }
     }
-    return { peers, doomed, lost }
+    return { peers, destroyed, lost }
   }
 
-  #heirOf(id: RegionId): RegionId | undefined {
+  #successorOf(id: RegionId): RegionId | undefined {
     for (const { merge } of this.#states.values()) {
-      const taker = takerOf(merge, id)
+      const taker = mergedInto(merge, id)
       if (taker !== undefined) return taker
     }
     return undefined

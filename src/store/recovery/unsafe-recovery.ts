@@ -21,7 +21,7 @@ import { peerInfo } from '../metrics.js'
 import type { Lifecycle } from '../membership/lifecycle.js'
 import { Peer } from '../peer/peer.js'
 import type { PeerContext } from '../peer/peer.js'
-import { birthHardState } from './recovery.js'
+import { initialHardState } from './recovery.js'
 import type { StoreShared } from '../shared.js'
 import type { SnapshotInstaller } from '../snapshot/snapshot-installer.js'
 import { encodeLogRecord } from '../apply/state-records.js'
@@ -110,7 +110,7 @@ export class UnsafeRecovery {
     const ascend = closed.every((key, at) => at === 0 || compareBytes(closed[at - 1]!, key) < 0)
     if (bounds.length === 0 || bounds.length % 2 !== 0 || !ascend) return 'bounds are pairs of start and end, ascending'
     if (version < 1 || version >= 2 ** 31) return 'the version is from 1 to 2^31 - 1'
-    return bounds.filter(key => key.length > 0).map(key => this.#shared.deps.boundaryMistake?.(key)).find(text => text !== undefined)
+    return bounds.filter(key => key.length > 0).map(key => this.#shared.deps.validateBoundary?.(key)).find(text => text !== undefined)
   }
 
   #act(step: Step, regions: readonly Region[], done: Done): void {
@@ -205,7 +205,7 @@ export class UnsafeRecovery {
     const { shared, turn, context } = this.#ports
     const self = region.peers[0]!
     const batch = shared.log.batch()
-    const hardState = birthHardState(shared.log, batch, region, self.peerId)
+    const hardState = initialHardState(shared.log, batch, region, self.peerId)
     const born = turn.bear(batch)
     const state = visibleState(region, initialApplied.index, initialApplied.term)
     const peer = new Peer(context, { regionId: region.regionId, self, state, hardState, guardVotes: false })

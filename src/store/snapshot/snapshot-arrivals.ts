@@ -4,7 +4,7 @@ import type { Region } from '../../common/region.js'
 import type { RaftEnvelope } from '../../wire/messages.js'
 import type { DiskWatch } from '../health/disk-watch.js'
 import type { Lifecycle } from '../membership/lifecycle.js'
-import { hasTaken, takerOf } from '../merge/merge-records.js'
+import { hasTaken, mergedInto } from '../merge/merge-records.js'
 import type { MergeFacts } from '../merge/merge-records.js'
 import type { Peer } from '../peer/peer.js'
 import type { StoreShared } from '../shared.js'
@@ -59,7 +59,7 @@ export class SnapshotArrivals {
     if (peer.node.pendingSnapshotIndex !== snapshot.meta.index) receiver.discard(snapshotId)
     else if (peer.region === undefined || there.length > 0) {
       // Reserve the range now, because Raft cannot undo its acceptance of the snapshot.
-      peer.swallowed = [...peer.swallowed, ...there.map(one => lifecycle.swallow(one.regionId, regionId))]
+      peer.absorbed = [...peer.absorbed, ...there.map(one => lifecycle.swallow(one.regionId, regionId))]
       table.set(region)
     }
     turn.markDirty(peer)
@@ -74,7 +74,7 @@ export class SnapshotArrivals {
     const { peers } = this.#ports.shared
     const peer = peers.get(regionId)
     if (peer?.state === undefined || peer.isInstalling) return false
-    const by = takerOf(merge, regionId)
+    const by = mergedInto(merge, regionId)
     if (by === undefined) return peer.isOver && merge.takenSince > 0
     const heir = by === sender || going.some(one => one.regionId === by) ? undefined : peers.get(by)
     // An uninitialized target may still receive a snapshot from before the merge.

@@ -11,7 +11,7 @@ import type { Peer } from '../peer/peer.js'
 import type { StoreShared } from '../shared.js'
 
 /** A transfer in the name of the region's leader. */
-export interface Mandate {
+export interface Delegation {
   readonly leader: PeerRef
   readonly hasLeisure: boolean
   /** Why the transfer must not go on. */
@@ -22,7 +22,7 @@ export interface Mandate {
 /** See SnapshotSender. */
 interface Sender {
   make(peer: Peer, requestIndex: LogIndex, to: NodeId): RaftSnapshot | 'temporarilyUnavailable'
-  send(peer: Peer, message: Message, mandate: Mandate): void
+  send(peer: Peer, message: Message, delegation: Delegation): void
   bytesSentTo(peer: Peer, to: NodeId): number
 }
 

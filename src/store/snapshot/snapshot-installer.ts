@@ -74,8 +74,8 @@ export class SnapshotInstaller {
     for (const region of this.#ownOf(peer)) this.#clearing.add(region)
     const install = (): void => { this.#makeRoom({ peer, work, snapshot, rows, merge: data.merge }) }
     const batch = this.#shared.log.batch()
-    const { peerId, swallowed } = peer
-    const record = { state: 'applying', peerId, index, term, region: rows.region, swallowed } as const
+    const { peerId, absorbed } = peer
+    const record = { state: 'applying', peerId, index, term, region: rows.region, absorbed } as const
     batch.state(peer.regionId, LogStateKind.Region, encodeLogRecord(record))
     this.#shared.log.append(batch, true, () => {
       this.#shared.guarded(() => {
@@ -135,14 +135,14 @@ export class SnapshotInstaller {
       this.#clearing.delete(region)
     }
     deleteRecords(writer, peer.regionId)
-    for (const { regionId } of peer.swallowed) deleteRecords(writer, regionId)
+    for (const { regionId } of peer.absorbed) deleteRecords(writer, regionId)
     applier.write(writer.finish(), () => {
       env.failpoint('store.snapshot-cleared')
       flushes.now(() => { this.#ingest(install) })
     })
   }
 
-  #ownOf(peer: Peer): Region[] { return [peer, ...peer.swallowed].flatMap(({ region }) => region ?? []) }
+  #ownOf(peer: Peer): Region[] { return [peer, ...peer.absorbed].flatMap(({ region }) => region ?? []) }
 
   /** Raft has accepted the snapshot, so this cannot be undone: a full disk is retried, and any other failure stops the store. */
   #ingest(install: Install): void {
@@ -177,7 +177,7 @@ export class SnapshotInstaller {
     const { hardState } = peer
     batch.hardState(peer.regionId, { ...hardState, commit: Math.max(work.commit, index) as LogIndex })
     batch.state(peer.regionId, LogStateKind.Region, encodeLogRecord({ state: 'created', peerId: peer.peerId }))
-    for (const { regionId, peerId, into } of peer.swallowed) {
+    for (const { regionId, peerId, into } of peer.absorbed) {
       batch.state(regionId, LogStateKind.Region, encodeLogRecord({ state: 'tombstone', peerId, into }))
     }
     log.append(batch, true, () => {

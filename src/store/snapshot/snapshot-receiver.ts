@@ -103,7 +103,7 @@ export class SnapshotReceiver implements Pick<StoreApi['snapshots'], 'begin' | '
     if (rows.length === 0 || sequence < incoming.chunks) return done(undefined)
     const { checksum } = this.#shared
     const refusal = sequence !== incoming.chunks ? invalid(`received chunk ${sequence} instead of ${incoming.chunks}`)
-      : checksum(rows, 0) !== crc ? invalid(`chunk ${sequence} is damaged`) : this.#noRoomFor(incoming, rows.length)
+      : checksum(rows, 0) !== crc ? invalid(`chunk ${sequence} is damaged`) : this.#lacksSpaceFor(incoming, rows.length)
     if (refusal !== undefined) return this.#refuse(snapshotId, refusal, done)
     incoming.chunks++
     incoming.bytes += rows.length
@@ -112,7 +112,7 @@ export class SnapshotReceiver implements Pick<StoreApi['snapshots'], 'begin' | '
   }
 
   /** Guards against a sender that does not wait for responses, or sends more than it announced. */
-  #noRoomFor({ bytes, totalBytes }: Incoming, moreBytes: number): ServerError | undefined {
+  #lacksSpaceFor({ bytes, totalBytes }: Incoming, moreBytes: number): ServerError | undefined {
     if (this.#unwritten >= storeLimits.snapshotUnwrittenMax * this.#shared.config.snapshotConcurrencyMax) {
       return { kind: 'ServerIsBusy', reason: 'too many snapshot chunks are waiting for the disk', backoffMs: 500 }
     }

@@ -23,7 +23,7 @@ import { sizeOf } from '../split/region-size.js'
 import { readOf } from '../shared.js'
 import type { StoreShared } from '../shared.js'
 import { SnapshotDelegate } from './snapshot-delegate.js'
-import type { Mandate } from './snapshot-delegate.js'
+import type { Delegation } from './snapshot-delegate.js'
 import { delegate, delegateFor } from './snapshot-delegation.js'
 import type { StandbyJob } from './snapshot-delegation.js'
 import { SnapshotPace } from './snapshot-pace.js'
@@ -123,10 +123,10 @@ export class SnapshotSender {
   }
 
   /** Starts the transfer for one of Raft's Snapshot messages, or with a mandate, for one of the leader's. */
-  send(peer: Peer, message: Message, mandate?: Mandate): void {
+  send(peer: Peer, message: Message, delegation?: Delegation): void {
     const giveUp = (): void => {
-      if (mandate === undefined) this.#report(peer, message.to, false)
-      else mandate.done('the address of the recipient is not known', undefined, 0)
+      if (delegation === undefined) this.#report(peer, message.to, false)
+      else delegation.done('the address of the recipient is not known', undefined, 0)
     }
     const snapshotId = message.snapshot && decodeSnapshotData(message.snapshot.data)?.snapshotId
     const prepared = snapshotId === undefined ? undefined : this.#prepared.get(snapshotId)
@@ -138,15 +138,15 @@ export class SnapshotSender {
       prepared.view.release()
       return giveUp()
     }
-    const envelope = { ...peer.envelope(message, to), from: mandate?.leader ?? peer.self }
-    const job = new SendJob(this.#shared, { ...prepared, snapshotId, envelope, channel, mandate },
+    const envelope = { ...peer.envelope(message, to), from: delegation?.leader ?? peer.self }
+    const job = new SendJob(this.#shared, { ...prepared, snapshotId, envelope, channel, delegation },
       this.#pace, reason => {
         this.#onOutcome(to, job, reason)
         if (reason === undefined) this.#shared.snapshotTimes.observe(this.#shared.env.clock.monotonicMs() - prepared.madeAtMs)
         this.#ended(job, peer, message.to, reason)
       })
     this.#jobs.add(job)
-    const by = mandate === undefined ? delegateFor(this.#shared, peer, to) : undefined
+    const by = delegation === undefined ? delegateFor(this.#shared, peer, to) : undefined
     if (by === undefined) job.start()
     else delegate(this.#shared, by, { envelope, snapshotId, hasLeisure: this.#pace.canWait(job) }, job)
   }
@@ -161,8 +161,8 @@ export class SnapshotSender {
     const done = job.isDelegated ? 'snapshot.delegated' : 'snapshot.sent'
     const isUsual = failure === undefined || job.refusal?.kind === 'EpochNotMatch'
     env.log(isUsual ? 'info' : 'warn', failure !== undefined ? 'snapshot.send-failed' : done, fields)
-    if (job.mandate === undefined) this.#report(peer, to, failure === undefined)
-    else job.mandate.done(failure, job.refusal, job.bytesSent)
+    if (job.delegation === undefined) this.#report(peer, to, failure === undefined)
+    else job.delegation.done(failure, job.refusal, job.bytesSent)
   }
 
   #report(peer: Peer, to: NodeId, isOk: boolean): void {
@@ -186,8 +186,8 @@ export class SnapshotSender {
       this.#prepared.delete(id)
     }
     for (const job of this.#jobs) {
-      const { mandate, peer } = job
-      const lapse = mandate !== undefined ? mandate.lapse() : peer.isRemoved || !peer.isLeader ? 'leadership was lost' : undefined
+      const { delegation, peer } = job
+      const lapse = delegation !== undefined ? delegation.lapse() : peer.isRemoved || !peer.isLeader ? 'leadership was lost' : undefined
       if (lapse !== undefined) job.abort(lapse)
       else job.keepAlive()
     }
@@ -209,7 +209,7 @@ interface JobParts {
   readonly snapshotId: string
   readonly envelope: RaftEnvelope
   readonly channel: RpcChannel
-  readonly mandate: Mandate | undefined
+  readonly delegation: Delegation | undefined
 }
 
 /** One transfer: begin, a window of chunks, end. After a broken connection it resumes at the first unacknowledged chunk. */
@@ -252,8 +252,8 @@ class SendJob implements StandbyJob {
   get to(): PeerId { return this.#parts.to }
   get chunks(): number { return this.#sequence }
   get isOver(): boolean { return this.#isOver }
-  get mandate(): Mandate | undefined { return this.#parts.mandate }
-  get hasLeisure(): boolean | undefined { return this.mandate?.hasLeisure }
+  get delegation(): Delegation | undefined { return this.#parts.delegation }
+  get hasLeisure(): boolean | undefined { return this.delegation?.hasLeisure }
 
   onDelegateProgress(bytes: number): void {
     this.bytesSent = bytes
@@ -269,7 +269,7 @@ class SendJob implements StandbyJob {
   start(): void {
     const { envelope, snapshotId, region, channel } = this.#parts
     const { bytes: totalBytes } = sizeOf(this.#shared.engine, region)
-    const request = { regionId: region.regionId, envelope, snapshotId, totalBytes, isDelegated: this.mandate !== undefined }
+    const request = { regionId: region.regionId, envelope, snapshotId, totalBytes, isDelegated: this.delegation !== undefined }
     channel.send('SnapshotBegin', request, attemptOf(storeLimits.snapshotStallMs), result => {
       this.#guarded(() => {
         this.isAccepted = this.#isGood(result)

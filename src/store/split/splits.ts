@@ -42,7 +42,7 @@ export class Splits {
     const region = peer.region!
     const keys = asked.length === 0 ? bordersOf(this.#shared.deps, region, 2) : asked
     if (keys.length === 0) return done(err(invalid('the region holds too little data to be split in half; specify a split key')))
-    const mistake = splitMistake(region, keys) ?? this.#boundaryMistake(keys)
+    const mistake = validateSplit(region, keys) ?? this.#validateBoundary(keys)
     if (mistake !== undefined) return done(err(mistake))
     const report: SplitDone = result => {
       if (result.ok) this.#shared.deps.pd.reportSplit(result.value, isAutomatic)
@@ -71,9 +71,9 @@ export class Splits {
   }
 
   /** Validates the split keys, whether PD or a user chose them, because a boundary may last forever. */
-  #boundaryMistake(keys: readonly Uint8Array[]): ServerError | undefined {
+  #validateBoundary(keys: readonly Uint8Array[]): ServerError | undefined {
     for (const key of keys) {
-      const mistake = this.#shared.deps.boundaryMistake?.(key) ?? this.#shared.deps.splitKeyMistake?.(key)
+      const mistake = this.#shared.deps.validateBoundary?.(key) ?? this.#shared.deps.validateSplitKey?.(key)
       if (mistake !== undefined) return invalid(`invalid split key ${toHex(key.subarray(0, 32))}: ${mistake}`)
     }
     return undefined
@@ -101,7 +101,7 @@ export class Splits {
   }
 }
 
-function splitMistake(region: Region, keys: readonly Uint8Array[]): ServerError | undefined {
+function validateSplit(region: Region, keys: readonly Uint8Array[]): ServerError | undefined {
   let before = region.startKey
   for (const key of keys) {
     if (!regionContains(region, key)) {

@@ -20,7 +20,7 @@ interface Rule<N extends RpcName> {
 }
 
 /** Reads, data, and what TiKV's clients ask for in their ordinary work: splits, scatter, safe points. */
-const anybody = 'anybody'
+const anyRole = 'anybody'
 const admins = { roles: ['store', 'pd', 'client'], isAdmin: true } as const
 const stores = { roles: ['store'] } as const
 const isOther = (what: string, storeId: number, nodeId: number): string | undefined =>
@@ -33,21 +33,21 @@ const hasNoId = (nodeId: number): string | undefined => nodeId === 0 ? 'a store 
 const isOthersSnapshot = (snapshotId: string, nodeId: number): string | undefined =>
   snapshotId.startsWith(`${nodeId}-`) ? undefined : `a snapshot of another store came from store ${nodeId}`
 
-const rules: { readonly [N in RpcName]: Rule<N> | typeof anybody } = {
-  RawGet: anybody, RawPut: anybody, RawDelete: anybody, RawBatchGet: anybody, RawBatchPut: anybody, RawBatchDelete: anybody,
-  RawScan: anybody, RawDeleteRange: anybody, RawCas: anybody, RawGetTtl: anybody,
-  KvGet: anybody, KvScan: anybody, KvPrewrite: anybody, KvPessimisticLock: anybody, KvPessimisticRollback: anybody, KvTxnHeartBeat: anybody,
-  KvCheckTxnStatus: anybody, KvCheckSecondaryLocks: anybody, KvCommit: anybody, KvCleanup: anybody, KvBatchRollback: anybody,
-  KvScanLock: anybody, KvResolveLock: anybody, KvFlush: anybody, KvBufferGet: anybody, KvInspect: anybody, ListLockWaits: anybody,
-  KvDeleteRange: anybody, SurveyLocks: anybody,
-  GetSafeTs: anybody, KvWatch: anybody, Query: anybody, KvIngest: admins, RawIngest: admins, RawExport: anybody,
+const rules: { readonly [N in RpcName]: Rule<N> | typeof anyRole } = {
+  RawGet: anyRole, RawPut: anyRole, RawDelete: anyRole, RawBatchGet: anyRole, RawBatchPut: anyRole, RawBatchDelete: anyRole,
+  RawScan: anyRole, RawDeleteRange: anyRole, RawCas: anyRole, RawGetTtl: anyRole,
+  KvGet: anyRole, KvScan: anyRole, KvPrewrite: anyRole, KvPessimisticLock: anyRole, KvPessimisticRollback: anyRole, KvTxnHeartBeat: anyRole,
+  KvCheckTxnStatus: anyRole, KvCheckSecondaryLocks: anyRole, KvCommit: anyRole, KvCleanup: anyRole, KvBatchRollback: anyRole,
+  KvScanLock: anyRole, KvResolveLock: anyRole, KvFlush: anyRole, KvBufferGet: anyRole, KvInspect: anyRole, ListLockWaits: anyRole,
+  KvDeleteRange: anyRole, SurveyLocks: anyRole,
+  GetSafeTs: anyRole, KvWatch: anyRole, Query: anyRole, KvIngest: admins, RawIngest: admins, RawExport: anyRole,
   PdExport: admins, PdIngest: admins,
   ReportWaits: { ...stores, refuses: (_request, nodeId) => hasNoId(nodeId) },
   TellSafeTs: { ...stores, refuses: (_request, nodeId) => hasNoId(nodeId) },
   KvReadIndex: { ...stores, refuses: (_request, nodeId) => hasNoId(nodeId) },
-  SplitRegion: anybody, TransferLeader: anybody, ListPeers: anybody, StoreVitals: anybody,
+  SplitRegion: anyRole, TransferLeader: anyRole, ListPeers: anyRole, StoreVitals: anyRole,
   CompactRange: admins, Configure: admins,
-  CheckRegion: anybody, GetDigest: stores, SurveyReplicas: { roles: ['pd'] }, Salvage: { roles: ['pd'] },
+  CheckRegion: anyRole, GetDigest: stores, SurveyReplicas: { roles: ['pd'] }, Salvage: { roles: ['pd'] },
   WarmLog: { ...stores, refuses: (_request, nodeId) => hasNoId(nodeId) },
   SnapshotBegin: {
     ...stores, refuses: ({ envelope, snapshotId, isDelegated }, nodeId) => hasNoId(nodeId)
@@ -59,18 +59,18 @@ const rules: { readonly [N in RpcName]: Rule<N> | typeof anybody } = {
   },
   SnapshotChunk: { ...stores, refuses: ({ snapshotId }, nodeId) => hasNoId(nodeId) ?? isOthersSnapshot(snapshotId, nodeId) },
   SnapshotEnd: { ...stores, refuses: ({ snapshotId }, nodeId) => hasNoId(nodeId) ?? isOthersSnapshot(snapshotId, nodeId) },
-  GetMembers: anybody, IsBootstrapped: anybody, GetStores: anybody, GetRegion: anybody, GetPreviousRegion: anybody,
-  GetRegionById: anybody, ScanRegions: anybody, Tso: anybody, AddOperator: admins, GetHealth: anybody, Ping: anybody,
-  GetGcStatus: anybody, SetGcBarrier: anybody, RaiseSafePoint: anybody,
-  GetPlacement: anybody, SetPlacement: admins, CheckPlacement: anybody, SetStoreLabels: admins,
+  GetMembers: anyRole, IsBootstrapped: anyRole, GetStores: anyRole, GetRegion: anyRole, GetPreviousRegion: anyRole,
+  GetRegionById: anyRole, ScanRegions: anyRole, Tso: anyRole, AddOperator: admins, GetHealth: anyRole, Ping: anyRole,
+  GetGcStatus: anyRole, SetGcBarrier: anyRole, RaiseSafePoint: anyRole,
+  GetPlacement: anyRole, SetPlacement: admins, CheckPlacement: anyRole, SetStoreLabels: admins,
   ReplaceMember: admins, JoinMember: { roles: ['pd'] }, SurveyStore: { roles: ['pd'] },
   AddMember: admins, RemoveMember: admins, TransferPdLeader: admins, GreetMember: { roles: ['pd'] }, SyncRegions: { roles: ['pd'] },
   SyncHeat: { roles: ['pd'] }, SetLeaderPriority: admins,
   Bootstrap: { ...stores, refuses: ({ store }, nodeId) => isOtherButNew('Bootstrap', store.storeId, nodeId) },
   AllocId: stores, ForwardHttp: { roles: ['pd'] },
   PollOperators: { ...stores, refuses: (_request, nodeId) => hasNoId(nodeId) },
-  GetScheduling: anybody, ChangeScheduling: admins, GetOperators: anybody, Explain: anybody, ScatterRegions: anybody,
-  GetHotRegions: anybody,
+  GetScheduling: anyRole, ChangeScheduling: admins, GetOperators: anyRole, Explain: anyRole, ScatterRegions: anyRole,
+  GetHotRegions: anyRole,
   PutStore: {
     // An administrator may only change a store's state, and cannot register one.
     ...admins, refuses: ({ store, force }, nodeId, role) => {
@@ -90,9 +90,9 @@ const rules: { readonly [N in RpcName]: Rule<N> | typeof anybody } = {
 }
 
 /** The roles that may send a request, for docs/wire-protocol.md. */
-export function rolesFor(name: RpcName): readonly NodeRole[] | typeof anybody | 'admins' {
+export function rolesFor(name: RpcName): readonly NodeRole[] | typeof anyRole | 'admins' {
   const rule = rules[name]
-  return rule === anybody ? rule : rule.isAdmin ? 'admins' : rule.roles
+  return rule === anyRole ? rule : rule.isAdmin ? 'admins' : rule.roles
 }
 
 /** @returns the error if the sender may not make this request */
@@ -102,8 +102,8 @@ export function accessRefusal<N extends RpcName>(
   const { identity } = connection
   const denial = name === 'SetGcBarrier' ? identity?.barrierDenial((request as Requests['SetGcBarrier']).ttlMs) : identity?.denial(name)
   if (denial !== undefined) return { kind: 'PermissionDenied', reason: denial }
-  const rule = rules[name] as Rule<N> | typeof anybody
-  if (rule === anybody) return undefined
+  const rule = rules[name] as Rule<N> | typeof anyRole
+  if (rule === anyRole) return undefined
   const { role, nodeId } = from
   if (!rule.roles.includes(role)) {
     return { kind: 'PermissionDenied', reason: `${name} is for ${rule.roles.join(' and ')} connections, and this is a ${role} connection` }
@@ -124,7 +124,7 @@ export function nodeRefusal({ role }: Hello, { identity }: Pick<Connection, 'ide
 }
 
 /** Checks that a node sends Raft messages only on its own behalf, and only of the types that its role allows. @returns the violation */
-export function raftMistake(envelopes: readonly RaftEnvelope[], role: 'store' | 'pd', nodeId: number): string | undefined {
+export function validateRaft(envelopes: readonly RaftEnvelope[], role: 'store' | 'pd', nodeId: number): string | undefined {
   const mayCome = raftTypesOf[role]
   for (const { from, message } of envelopes) {
     if (from.storeId !== nodeId) return `of node ${from.storeId}, from node ${nodeId}`

@@ -85,12 +85,12 @@ class Server implements RpcServer {
   readonly #connections = new Set<ServerConnection>()
   #dirty: ServerConnection[] = []
   readonly #turns: Turns
-  readonly #room: ResponseMemory
+  readonly #responseMemory: ResponseMemory
   readonly #held = { inboxBytes: 0 }
   readonly #unfinished: UnfinishedFrames
   #listener: Listener | undefined
   #tickTimer: Timer | undefined
-  #needsRoomUntilMs = -Infinity
+  #needsMemoryUntilMs = -Infinity
   #isClosed = false
   #warnedAtMs = -Infinity
   #unsaid = 0
@@ -100,7 +100,7 @@ class Server implements RpcServer {
   constructor(options: RpcServerOptions) {
     this.#env = options.env
     const budgets = options.budgets ?? defaultBudgets
-    this.#room = new ResponseMemory({ bytesMax: budgets.answerBytesMax, shareBytesMax: transportLimits.unreadBytesBusy })
+    this.#responseMemory = new ResponseMemory({ bytesMax: budgets.answerBytesMax, shareBytesMax: transportLimits.unreadBytesBusy })
     this.#unfinished = new UnfinishedFrames({ bytesMax: budgets.unfinishedBytesMax, msMax: budgets.unfinishedMsMax })
     this.#turns = new Turns(options.env, () => { this.#armTick() })
     const { compression, isReplicating = () => false } = options
@@ -108,7 +108,7 @@ class Server implements RpcServer {
     this.#parts = {
       env: options.env, hello: () => joining(options.hello(), framing), secret: options.secret, incarnations: options.incarnations,
       handlers: options.handlers, compression, isReplicating,
-      onRaft: options.onRaft, budgets, counters: this.#counters, turns: this.#turns, room: this.#room, held: this.#held,
+      onRaft: options.onRaft, budgets, counters: this.#counters, turns: this.#turns, responseMemory: this.#responseMemory, held: this.#held,
       tunnels: new Tunnels(options.env, options.forwardsTo ?? (() => false)),
       unfinished: this.#unfinished, requests: new Quota(budgets.requestBytesMax),
       slab: new ByteSlab(), decoder: new FrameDecoder(), writers: new WriterPool(), work: new WorkClock(options.env.clock),
@@ -118,8 +118,8 @@ class Server implements RpcServer {
         this.#armTick()
       },
       watch: () => { this.#armTick() },
-      needRoom: () => {
-        this.#needsRoomUntilMs = options.env.clock.monotonicMs() + 2 * transportLimits.stalledMsMax
+      needMemory: () => {
+        this.#needsMemoryUntilMs = options.env.clock.monotonicMs() + 2 * transportLimits.stalledMsMax
         this.#armTick()
       },
       onDirty: connection => this.#onDirty(connection),
@@ -153,7 +153,7 @@ class Server implements RpcServer {
       ...this.#counters.read(), ...this.#parts.tunnels.metrics(), transport_connections: this.#connections.size,
       transport_requests_in_flight: requests, transport_unread_bytes: unreadBytes,
       transport_waiting_reads: waitingReads, transport_waiting_connections: this.#turns.waiting,
-      transport_answer_bytes: this.#room.heldBytes, transport_inbox_bytes: this.#held.inboxBytes,
+      transport_answer_bytes: this.#responseMemory.heldBytes, transport_inbox_bytes: this.#held.inboxBytes,
       transport_request_bytes: this.#parts.requests.total, transport_unfinished_bytes: this.#unfinished.bytes,
       'memory_budget_bytes{of="transport_answer_bytes"}': budgets.answerBytesMax,
       'memory_budget_bytes{of="transport_inbox_bytes"}': budgets.inboxBytesMax,
@@ -212,14 +212,14 @@ class Server implements RpcServer {
     if (this.#isClosed || this.#tickTimer !== undefined) return
     this.#tickTimer = this.#env.setTimer(transportLimits.tickMs, () => {
       this.#tickTimer = undefined
-      const needsRoom = this.#turns.isLargeBlocked || this.#env.clock.monotonicMs() < this.#needsRoomUntilMs
+      const needsMemory = this.#turns.isLargeBlocked || this.#env.clock.monotonicMs() < this.#needsMemoryUntilMs
       let isPaused = false
       for (const connection of [...this.#connections]) {
-        connection.tick(needsRoom)
+        connection.tick(needsMemory)
         isPaused ||= connection.isPaused
       }
       this.#unfinished.expire(this.#env.clock.monotonicMs())
-      if (needsRoom || isPaused || this.#unfinished.count > 0) this.#armTick()
+      if (needsMemory || isPaused || this.#unfinished.count > 0) this.#armTick()
     })
   }
 }

@@ -29,7 +29,7 @@ import { Stall } from '../memory/stall.js'
 import { callerOf } from './tunnel.js'
 import type { Caller, Tunnel } from './tunnel.js'
 import { frameUnits, framesPerLook, unitsOfBytes, unitsPerLook } from './turns.js'
-import type { TurnTaker } from './turns.js'
+import type { Schedulable } from './turns.js'
 import type { Unfinished } from '../memory/partial-frames.js'
 import { WaitingReads } from '../memory/waiting-reads.js'
 
@@ -41,7 +41,7 @@ const requestKindMin = 16
  * event-loop iteration as one message. `Turns` decides when and how much of its input is served.
  */
 // hot path: bench/micro/transport.ts
-export class ServerConnection implements ConnectionHandler, TurnTaker, Unfinished {
+export class ServerConnection implements ConnectionHandler, Schedulable, Unfinished {
   readonly #parts: ServerParts<ServerConnection>
   readonly #connection: Connection
   /** The connection, or the client for which another node has opened it. */
@@ -189,7 +189,7 @@ export class ServerConnection implements ConnectionHandler, TurnTaker, Unfinishe
     if (this.#isClosed) return
     if (this.#tunnel !== undefined) return this.#tunnel.onDrain()
     this.#accountUnread()
-    this.#parts.turns.roomFreed()
+    this.#parts.turns.memoryFreed()
     if (this.hasMore) this.#parts.turns.arrived(this)
   }
 
@@ -393,7 +393,7 @@ export class ServerConnection implements ConnectionHandler, TurnTaker, Unfinishe
     this.#memory.changeRequests(-frameBytes)
     if (this.#isClosed) return
     if (!this.#cancelled.take(id, this.#inFlight === 0)) {
-      const isOver = !this.isPeer && this.#memory.isOutOfRoom(reserveBytes > 0 ? 0 : unreservedBytes(name, result))
+      const isOver = !this.isPeer && this.#memory.isOutOfMemory(reserveBytes > 0 ? 0 : unreservedBytes(name, result))
       this.#write(name, id, isOver ? withoutValues(name, result) : result)
     }
     if (reserveBytes > 0) this.#giveBack(reserveBytes)
@@ -413,7 +413,7 @@ export class ServerConnection implements ConnectionHandler, TurnTaker, Unfinishe
   #giveBack(reserveBytes: number): void {
     this.#ensureRoom()
     this.#memory.unreserve(reserveBytes)
-    this.#parts.turns.roomFreed()
+    this.#parts.turns.memoryFreed()
   }
 
   #accountUnread(): void { this.#memory.setUnread(this.#connection.bufferedBytes()) }
@@ -493,7 +493,7 @@ export class ServerConnection implements ConnectionHandler, TurnTaker, Unfinishe
     this.#written = undefined
     this.#memory.close()
     turns.forget(this)
-    turns.roomFreed()
+    turns.memoryFreed()
     this.#parts.onClosed(this)
   }
 }

@@ -13,13 +13,13 @@ import type { Held } from './inbox.js'
 import type { ServerBudgets } from '../limits.js'
 import type { Tunnels } from './tunnel.js'
 import type { Compression } from '../segments/compression.js'
-import type { TurnTaker, Turns } from './turns.js'
+import type { Schedulable, Turns } from './turns.js'
 import type { UnfinishedFrames } from '../memory/partial-frames.js'
 import type { WorkClock } from './work-clock.js'
 import type { WriterPool } from '../memory/writer-pool.js'
 
 /** What the connections of one server share. */
-export interface ServerParts<C extends TurnTaker> {
+export interface ServerParts<C extends Schedulable> {
   readonly env: Env
   readonly hello: () => Hello
   readonly secret: ClusterSecret
@@ -32,7 +32,7 @@ export interface ServerParts<C extends TurnTaker> {
   readonly counters: Counters
   readonly turns: Turns
   readonly tunnels: Tunnels
-  readonly room: ResponseMemory
+  readonly responseMemory: ResponseMemory
   readonly held: Held
   /** The bytes of requests that are running, or waiting for response memory. */
   readonly requests: Quota
@@ -48,7 +48,7 @@ export interface ServerParts<C extends TurnTaker> {
   /** Requests a check of the connections once a second. */
   readonly watch: () => void
   /** A response was refused for lack of memory: connections that do not read are to be closed. */
-  readonly needRoom: () => void
+  readonly needMemory: () => void
   /** Called when a response was written, so that flush() runs at the end of the event-loop iteration. */
   readonly onDirty: (connection: C) => void
   readonly onClosed: (connection: C) => void

@@ -1,7 +1,7 @@
 import type { Env } from '../../common/env.js'
 
 /** A connection whose queued requests `Turns` schedules. */
-export interface TurnTaker {
+export interface Schedulable {
   /** Other nodes are served at once, because all clients' requests depend on Raft messages and heartbeats. */
   readonly isPeer: boolean
   /** Serves queued requests until none is left or `limit` is spent. @returns the cost in units */
@@ -39,11 +39,11 @@ const largeUnitsMin = 50
 export class Turns {
   readonly #env: Env
   readonly #onBlocked: () => void
-  readonly #fresh = new Set<TurnTaker>()
-  readonly #rest = new Set<TurnTaker>()
+  readonly #fresh = new Set<Schedulable>()
+  readonly #rest = new Set<Schedulable>()
   /** The connections with waiting large reads, in round-robin order. Those that have not been tried yet go first. */
-  readonly #freshLarge = new Set<TurnTaker>()
-  readonly #large = new Set<TurnTaker>()
+  readonly #freshLarge = new Set<Schedulable>()
+  readonly #large = new Set<Schedulable>()
   #spent = 0
   #isDue = false
   #turnsWithoutLarge = 0
@@ -63,7 +63,7 @@ export class Turns {
   get mayBeginLarge(): boolean { return this.#large.size + this.#freshLarge.size === 0 && this.#spent < turnUnits && this.#debt <= 0 }
 
   /** Serves or queues a connection that has received input. */
-  arrived(taker: TurnTaker): void {
+  arrived(taker: Schedulable): void {
     if (taker.isPeer) {
       taker.serve(Infinity)
       return
@@ -83,20 +83,20 @@ export class Turns {
   }
 
   /** Queues a connection that has a waiting large read. */
-  addLarge(taker: TurnTaker): void {
+  addLarge(taker: Schedulable): void {
     if (this.#large.has(taker)) return
     this.#freshLarge.add(taker)
     this.#schedule()
   }
 
   /** Called when response memory is freed, so that blocked large reads try again. */
-  roomFreed(): void {
+  memoryFreed(): void {
     if (!this.#isLargeBlocked) return
     this.#isLargeBlocked = false
     this.#schedule()
   }
 
-  forget(taker: TurnTaker): void {
+  forget(taker: Schedulable): void {
     this.#fresh.delete(taker)
     this.#rest.delete(taker)
     this.#freshLarge.delete(taker)
@@ -157,7 +157,7 @@ export class Turns {
 
   #beginNextLarge(): boolean { return this.#beginOneOf(this.#freshLarge) || (!this.#isLargeBlocked && this.#beginOneOf(this.#large)) }
 
-  #beginOneOf(takers: Set<TurnTaker>): boolean {
+  #beginOneOf(takers: Set<Schedulable>): boolean {
     for (let left = takers.size; left > 0; left--) {
       const taker = first(takers)!
       takers.delete(taker)

@@ -2,7 +2,7 @@ import type { Client, Share } from '../../common/quota.js'
 import { transportLimits } from '../limits.js'
 import type { ServerParts } from '../incoming/server-parts.js'
 
-type Budgets = Pick<ServerParts<never>, 'room' | 'requests' | 'needRoom'>
+type Budgets = Pick<ServerParts<never>, 'responseMemory' | 'requests' | 'needMemory'>
 
 /** One connection's part of the server's memory for requests and responses. */
 // hot path: bench/micro/transport.ts
@@ -19,7 +19,7 @@ export class ConnectionMemory {
 
   admit(client: Client): void {
     this.#requests = this.#budgets.requests.open(client)
-    this.#responses = this.#budgets.room.open(client)
+    this.#responses = this.#budgets.responseMemory.open(client)
     this.#responses?.change(this.unreadBytes)
   }
 
@@ -30,32 +30,34 @@ export class ConnectionMemory {
   busyReason(frameBytes: number, writtenBytes: number): string | undefined {
     const unreadBytes = this.unreadBytes + writtenBytes
     if (unreadBytes > transportLimits.unreadBytesBusy) return 'responses are not being read'
-    if (unreadBytes > transportLimits.unreadBytesBusyWhenFull && this.#budgets.room.isFull) return 'responses are unread while others wait'
+    if (unreadBytes > transportLimits.unreadBytesBusyWhenFull && this.#budgets.responseMemory.isFull) {
+      return 'responses are unread while others wait'
+    }
     return this.#requests?.allows(frameBytes) === false ? 'too many bytes of requests in flight' : undefined
   }
 
   /** Whether a response must go without its values. @param bytes  of those for which nothing was reserved */
-  isOutOfRoom(bytes: number): boolean {
+  isOutOfMemory(bytes: number): boolean {
     if (this.unreadBytes > 2 * transportLimits.unreadBytesBusy) return true
-    if (bytes <= transportLimits.unreadBytesBusyWhenFull || !this.#budgets.room.isOverrun(this.#responses)) return false
-    this.#budgets.needRoom()
+    if (bytes <= transportLimits.unreadBytesBusyWhenFull || !this.#budgets.responseMemory.isOverrun(this.#responses)) return false
+    this.#budgets.needMemory()
     return true
   }
 
   reserve(bytes: number): boolean {
-    if (!this.#budgets.room.tryTake(this.#reservedBytes + this.unreadBytes, bytes, this.#responses)) return false
+    if (!this.#budgets.responseMemory.tryTake(this.#reservedBytes + this.unreadBytes, bytes, this.#responses)) return false
     this.#reservedBytes += bytes
     return true
   }
 
   unreserve(bytes: number): void {
     this.#reservedBytes -= bytes
-    this.#budgets.room.change(-bytes, this.#responses)
+    this.#budgets.responseMemory.change(-bytes, this.#responses)
   }
 
   setUnread(bytes: number): void {
     if (bytes === this.unreadBytes) return
-    this.#budgets.room.change(bytes - this.unreadBytes, this.#responses)
+    this.#budgets.responseMemory.change(bytes - this.unreadBytes, this.#responses)
     this.unreadBytes = bytes
   }
 

@@ -56,7 +56,7 @@ export function unreservedBytes(name: RpcName, result: RpcResult<RpcName>): numb
 /** Unreserved responses may bring the memory to this multiple of its budget. */
 const overrunFactor = 4
 
-export interface RoomLimits {
+export interface MemoryLimits {
   /** The limit for all connections together. */
   readonly bytesMax: number
   /** The limit for one connection. */
@@ -70,11 +70,11 @@ export interface RoomLimits {
  * non-admin certificate also share a quota, and what they hold beyond it does not count against others.
  */
 export class ResponseMemory {
-  readonly #limits: RoomLimits
+  readonly #limits: MemoryLimits
   readonly #quota: Quota
   #heldBytes = 0
 
-  constructor(limits: RoomLimits) {
+  constructor(limits: MemoryLimits) {
     this.#limits = limits
     this.#quota = new Quota(limits.bytesMax)
   }

@@ -1,6 +1,6 @@
 import type { FrameError, FrameReader } from '../../wire/frame.js'
 import type { Hello } from '../../wire/messages.js'
-import { raftMistake } from '../auth/access.js'
+import { validateRaft } from '../auth/access.js'
 import type { ServerParts } from '../incoming/server-parts.js'
 
 type Parts = Pick<ServerParts<never>, 'onRaft' | 'counters' | 'decoder'>
@@ -13,7 +13,7 @@ export function deliverRaft(
   if (onRaft === undefined || role === 'client' || role !== ownRole || nodeId === 0) return { kind: 'UnknownKind', frameKind: frame.kind }
   const envelopes = decoder.decodeRaft(frame)
   if (!envelopes.ok) return envelopes.error
-  const mistake = raftMistake(envelopes.value, role, nodeId)
+  const mistake = validateRaft(envelopes.value, role, nodeId)
   if (mistake !== undefined) return { kind: 'BadBody', path: `RaftBatch: ${mistake}` }
   counters.add('transport_raft_envelopes_received_total', envelopes.value.length)
   for (const envelope of envelopes.value) onRaft(envelope)

@@ -104,7 +104,7 @@ export class RaftTarget implements LinkOwner {
     const bytes = envelopeBytes(envelope)
     if (bytes > envelopeBytesMax) return this.#drop(droppedOversize)
     if (this.isUp) {
-      if (!this.#hasRoom(envelope, bytes)) return this.#drop(droppedFull)
+      if (!this.#hasCapacity(envelope, bytes)) return this.#drop(droppedFull)
       this.#push(envelope, bytes)
       return true
     }
@@ -223,7 +223,7 @@ export class RaftTarget implements LinkOwner {
 
   // ---- the queue
 
-  #hasRoom(envelope: RaftEnvelope, bytes: number): boolean {
+  #hasCapacity(envelope: RaftEnvelope, bytes: number): boolean {
     const { message } = envelope
     const isBulk = message.entries.length > 0 || message.snapshot !== undefined
     const share = !isBulk ? 1 : bytes <= smallBytesMax && this.#appends?.isEmpty === false ? 3 / 4 : 1 / 2

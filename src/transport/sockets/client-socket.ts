@@ -163,7 +163,7 @@ export class DialledSocket implements Connection, MessageSink {
   }
 
   // ---- MessageSink
-  get isDeaf(): boolean { return this.#isClosing || this.#tcp?.destroyed !== false }
+  get isDiscarding(): boolean { return this.#isClosing || this.#tcp?.destroyed !== false }
   onFrames(bytes: Uint8Array): void { if (!this.#isEnded) this.#handler.onMessage(bytes) }
   /** A server that is not reading gets no more pongs. */
   onPing(payload: Uint8Array): void {

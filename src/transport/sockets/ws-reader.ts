@@ -20,7 +20,7 @@ export interface MessageSink {
   onPing(payload: Uint8Array): void
   onCloseFrame(code: number, reason: string): void
   /** Whether the sink wants no more input. */
-  readonly isDeaf: boolean
+  readonly isDiscarding: boolean
 }
 
 /**
@@ -58,13 +58,13 @@ export class MessageReader {
 
   /** Parses the received bytes. @returns a description of the server's protocol violation, if any */
   read(): string | undefined {
-    while (this.#at < this.#to && !this.#sink.isDeaf) {
+    while (this.#at < this.#to && !this.#sink.isDiscarding) {
       const at = this.#at
       const mistake = this.#leftBytes > 0 ? this.#readPayload() : this.#readHeader()
       if (mistake !== undefined) return mistake
       if (this.#at === at) break
     }
-    if (this.#sink.isDeaf) this.#start = this.#at = this.#to
+    if (this.#sink.isDiscarding) this.#start = this.#at = this.#to
     this.#makeRoom()
     return undefined
   }

@@ -2,7 +2,7 @@ import { connectTo, storeIdOf } from '../cluster-access.js'
 import type { NodeProcess, ProcessCluster, ProcessClusterOptions } from '../process-cluster.js'
 import { seededRandom } from '../random.js'
 import type { Island } from '../relays.js'
-import type { Judgement } from '../verdict.js'
+import type { Conclusion } from '../verdict.js'
 import { patienceMs, sleep, waitFor } from '../waiting.js'
 import { CaseFailure } from './api.js'
 import type { CaseCluster } from './api.js'
@@ -24,7 +24,7 @@ export function processesFor(name: CaseName): Partial<ProcessClusterOptions> {
 }
 
 /** Runs one case on real processes that were started with `processesFor`. */
-export async function runCaseOn(cluster: ProcessCluster, name: CaseName, seed: number): Promise<Judgement> {
+export async function runCaseOn(cluster: ProcessCluster, name: CaseName, seed: number): Promise<Conclusion> {
   const connection = connectTo(cluster.pdAddresses, 3_000)
   const random = seededRandom(seed)
   const nodeOf = (store: string): NodeProcess => cluster.stores.find(node => node.address === store)!

@@ -2,7 +2,7 @@ import { fromUtf8 } from '../../common/bytes.js'
 import type { Finding } from './history.js'
 import type { StoredVersion } from './stored-versions.js'
 
-export interface ToldChange {
+export interface DeliveredChange {
   readonly key: Uint8Array
   readonly value: Uint8Array | undefined
   readonly commitTs: bigint
@@ -20,7 +20,7 @@ const textOf = ({ key, value, commitTs }: Version): string =>
  * @param collectedTs  versions at or below it may have been garbage-collected
  */
 export function checkWatch(
-  told: readonly ToldChange[], stored: readonly StoredVersion[], fromTs: bigint, collectedTs = 0n,
+  told: readonly DeliveredChange[], stored: readonly StoredVersion[], fromTs: bigint, collectedTs = 0n,
 ): readonly Finding[] {
   const heard = told.map(({ key, value, commitTs }) => ({ key: fromUtf8(key), value: value && fromUtf8(value), commitTs }))
   const findings: Finding[] = []

@@ -1,7 +1,7 @@
 /** Regions whose placement rules ask for a learner are merged. Real nodes in virtual time. */
 import t from 'tap'
 import type { RegionRoute } from '../../../src/wire/messages.js'
-import { mergeMistake, mergePlan } from '../../../src/pd/core/merge-checker.js'
+import { validateMerge, mergePlan } from '../../../src/pd/core/merge-checker.js'
 import { RegionRecord } from '../../../src/pd/core/region-record.js'
 import { play } from '../cluster-kit.js'
 import { beat, peer } from '../samples.js'
@@ -43,5 +43,5 @@ t.test('each replica gets the role that the target has on its store; a learner t
     'addLearner 6:learner', 'addLearner 7:learner', 'changePeers 6:voter 2:learner 3:learner 4:voter', 'removePeer 3:learner',
     'removePeer 5:learner', 'mergeRegion',
   ])
-  t.match(mergeMistake(source, target, undefined), /being changed/)
+  t.match(validateMerge(source, target, undefined), /being changed/)
 })

@@ -3,7 +3,7 @@ import t from 'tap'
 import { regionId } from '../../../src/common/ids.js'
 import type { PeerRef } from '../../../src/common/region.js'
 import { defaultPdConfig } from '../../../src/pd/config.js'
-import { mergeMistake, mergePlan, targetFor } from '../../../src/pd/core/merge-checker.js'
+import { validateMerge, mergePlan, targetFor } from '../../../src/pd/core/merge-checker.js'
 import { planOf } from '../../../src/pd/core/operator-steps.js'
 import { Operators } from '../../../src/pd/core/operators.js'
 import { RegionRecord } from '../../../src/pd/core/region-record.js'
@@ -124,9 +124,9 @@ t.test('replicas go to where those of the neighbour are, and then the regions ar
 
 t.test('who cannot, and why', t => {
   const [one, two, three] = side([1, 10], [2, 490], [3, 10]).map(recordOf)
-  t.match(mergeMistake(one!, three, noRules), /is not adjacent to/)
-  t.match(mergeMistake(one!, undefined, noRules), /does not know/)
-  t.equal(mergeMistake(one!, two, noRules), undefined)
+  t.match(validateMerge(one!, three, noRules), /is not adjacent to/)
+  t.match(validateMerge(one!, undefined, noRules), /does not know/)
+  t.equal(validateMerge(one!, two, noRules), undefined)
   t.equal(targetFor(one!, [two!], defaultPdConfig, anySize), two)
   t.match(targetFor(recordOf({ ...side([1, 50])[0], end: 'k1' }), [two!], defaultPdConfig, anySize), /too large/)
   t.match(targetFor(one!, [two!], defaultPdConfig, { ...anySize, bytes: 1 }), /too large/, 'it would be cut again')

@@ -6,7 +6,7 @@ import { defaultPdConfig, checkPdConfig, memberIdOf, parseInitialCluster } from 
 import { newPeersOf, planOf, manualPlan } from '../../../src/pd/core/operator-steps.js'
 import { Operators } from '../../../src/pd/core/operators.js'
 import { RegionRecord } from '../../../src/pd/core/region-record.js'
-import { checkReplicas, noCircumstances } from '../../../src/pd/core/replica-checker.js'
+import { checkReplicas, emptyContext } from '../../../src/pd/core/replica-checker.js'
 import type { StoreView } from '../../../src/pd/core/store-view.js'
 import { StoreLiveness } from '../../../src/pd/core/store-liveness.js'
 import { noSpaceKnown } from '../../../src/pd/core/store-space.js'
@@ -32,7 +32,7 @@ function step(peers: string, stores: [ReturnType<typeof storeId>, StoreView][],
     peers: refs, leader: refs[0]!, pending: more.pending === undefined ? [] : [by(more.pending)],
     down: more.down === undefined ? [] : [{ peer: by(more.down[0]), downSeconds: more.down[1] }],
   }))
-  const found = checkReplicas(record, new Map(stores), config, { ...noCircumstances, mayReplace: more.mayReplace ?? false })
+  const found = checkReplicas(record, new Map(stores), config, { ...emptyContext, mayReplace: more.mayReplace ?? false })
   if (found.kind === 'none') return `none: ${found.reason}`
   if (found.kind === 'splitRegion') return found.kind
   return `${found.kind} ${found.kind === 'addLearner' ? found.storeId : found.peer.storeId}`
@@ -117,7 +117,7 @@ t.test('replicas prefer stores that differ in their labels', async t => {
 /** Carries operators out on a model and watches that there is a healthy majority all the way. */
 t.test('from any start the checker reaches three good replicas and never breaks a majority', async t => {
   for (let seed = 1; seed <= 1_000; seed++) {
-    const around = { ...noCircumstances, mayReplace: seed > 500 }
+    const around = { ...emptyContext, mayReplace: seed > 500 }
     const random = dice(seed)
     const below = (bound: number): number => Math.floor(random() * bound)
     const count = 4 + below(4)
@@ -172,10 +172,10 @@ t.test('operators end as done, void or late, and manual ones go first', async t 
   const { regionId } = record(1, [peer(1, 1)])
   const add = { kind: 'addLearner' as const, regionId, epoch: { confVer: 1, version: 1 }, peer: peer(9, 2, 'learner') }
   t.ok(operators.add(planOf(add), 'checker', 0))
-  t.notOk(operators.checkerHasRoom)
+  t.notOk(operators.checkerHasSlot)
   t.equal(operators.observe(record(1, [peer(1, 1)]), 1), undefined)
   t.equal(operators.observe(record(2, [peer(1, 1), peer(9, 2, 'learner')]), 2), 'done')
-  t.ok(operators.checkerHasRoom)
+  t.ok(operators.checkerHasSlot)
   operators.add(planOf(add), 'checker', 0)
   t.equal(operators.observe(record(2, [peer(1, 1)]), 2), 'void')
   operators.add(planOf(add), 'checker', 0)

@@ -3,7 +3,7 @@ import t from 'tap'
 import type { PeerRef } from '../../../src/common/region.js'
 import { defaultPdConfig } from '../../../src/pd/config.js'
 import { peerViewOf } from '../../../src/pd/core/peer-view.js'
-import { checkReplicas, noCircumstances } from '../../../src/pd/core/replica-checker.js'
+import { checkReplicas, emptyContext } from '../../../src/pd/core/replica-checker.js'
 import { assign } from '../../../src/pd/core/rules/assignment.js'
 import { matches } from '../../../src/pd/core/rules/constraints.js'
 import { fitRegion } from '../../../src/pd/core/rules/fit.js'
@@ -76,7 +76,7 @@ function runOne(seed: number): 'refused' | 'whole' | 'short' {
   const region = new RegionModel(peers, isAlive)
   if (region.alive * 2 <= region.voters.length) return 'refused'
   const rules = layout.value.at('')
-  const around = { ...noCircumstances, mayReplace: draw.below(3) > 0 }
+  const around = { ...emptyContext, mayReplace: draw.below(3) > 0 }
   const aliveMin = Math.min(region.alive, rules.voters)
   const history: string[] = []
   for (let steps = 0; ; steps++) {

@@ -9,7 +9,7 @@ import type { PdCommand } from '../../../src/pd/core/commands.js'
 import { keyText } from '../../../src/pd/core/key-text.js'
 import { borderRefusal, leaderRefusal, moveRefusal } from '../../../src/pd/core/placement.js'
 import { RegionRecord } from '../../../src/pd/core/region-record.js'
-import { checkReplicas, noCircumstances } from '../../../src/pd/core/replica-checker.js'
+import { checkReplicas, emptyContext } from '../../../src/pd/core/replica-checker.js'
 import { matches } from '../../../src/pd/core/rules/constraints.js'
 import { Layout } from '../../../src/pd/core/rules/layout.js'
 import { bundlesJson, parsePlacement } from '../../../src/pd/core/rules/placement-json.js'
@@ -82,7 +82,7 @@ t.test('rules hold by key range; groups and rules that override leave out what s
 t.test('a region is cut where other rules begin, and then each part goes its way', async t => {
   const rules = layoutOf(stateOf(rule('mine', { start_key: hex('m'), override: true })))
   const region = new RegionModel(peersOf('1 2 3'), () => true)
-  const step = checkReplicas(region.record(), storesOf([at(1, 'a'), at(2, 'b'), at(3, 'c')]), { ...defaultPdConfig, rules }, noCircumstances)
+  const step = checkReplicas(region.record(), storesOf([at(1, 'a'), at(2, 'b'), at(3, 'c')]), { ...defaultPdConfig, rules }, emptyContext)
   t.match(step, { kind: 'splitRegion', keys: [border('m')] })
 })
 
@@ -102,7 +102,7 @@ t.test('neighbours with other rules are not merged: they would be cut again', as
 function play(region: RegionModel, stores: readonly StoreView[], rules: Layout, mayReplace = true): string[] {
   const steps: string[] = []
   for (let i = 0; i < 40; i++) {
-    const next = checkReplicas(region.record(), storesOf(stores), { ...defaultPdConfig, rules }, { ...noCircumstances, mayReplace })
+    const next = checkReplicas(region.record(), storesOf(stores), { ...defaultPdConfig, rules }, { ...emptyContext, mayReplace })
     if (next.kind === 'none') return [...steps, `none: ${next.reason}`]
     const before = region.alive
     region.do(next)

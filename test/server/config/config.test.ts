@@ -9,7 +9,7 @@ import { storeSchema, storeSettings } from '../../../src/server/config/store-sch
 import { readToml } from '../../../src/server/config/toml.js'
 import { formatBytes, formatDuration, parseBytes, parseDurationMs } from '../../../src/server/config/units.js'
 import { checkPdConfig, defaultPdConfig } from '../../../src/pd/config.js'
-import { defaultStoreConfig, storeConfigMistakes } from '../../../src/store/config.js'
+import { defaultStoreConfig, validateStoreConfig } from '../../../src/store/config.js'
 import { defaultBudgets } from '../../../src/transport/limits.js'
 import { fc } from '../../fast-check.js'
 
@@ -135,7 +135,7 @@ t.test('whatever the schema lets through, the rooms accept', async t => {
         'raftstore.raft-election-timeout-ticks': election, 'raftstore.raft-store-max-leader-lease': `${lease}ms`,
       },
     })
-    return !loaded.ok || storeConfigMistakes(storeSettings(loaded.values).raft).length === 0
+    return !loaded.ok || validateStoreConfig(storeSettings(loaded.values).raft).length === 0
   }), { numRuns: 2_000 })
   const ms = (max: number): fc.Arbitrary<number> => fc.integer({ min: 1, max })
   fc.assert(fc.property(ms(2_000), ms(20_000), ms(5_000), (tick, election, lease) => {

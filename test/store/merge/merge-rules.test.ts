@@ -11,7 +11,7 @@ import {
   prepareOf, takingFacts,
 } from '../../../src/store/merge/merge-records.js'
 import type { MergeFacts } from '../../../src/store/merge/merge-records.js'
-import { isAttempt, mergeFate, mergeFateOfHeir, reshaped, takes, unequalText } from '../../../src/store/merge/merge-rules.js'
+import { isAttempt, mergeOutcome, mergeOutcomeAtSuccessor, reshaped, takes, unequalText } from '../../../src/store/merge/merge-rules.js'
 import type { Shaped } from '../../../src/store/merge/merge-rules.js'
 
 const peers = (first: number): Region['peers'] =>
@@ -50,8 +50,8 @@ t.test('whatever ends the epoch of the target makes the commit void; only then i
   const cut = { ...target, region: { ...target.region, epoch: { confVer: 4, version: 3 } } }
   t.notOk(takes(cut, commit))
   t.equal(apply(cut, commit, frozen), cut)
-  t.equal(mergeFate(frozen.merge.merging!, regionId(2), target), 'open')
-  t.equal(mergeFate(frozen.merge.merging!, regionId(2), cut), 'void')
+  t.equal(mergeOutcome(frozen.merge.merging!, regionId(2), target), 'open')
+  t.equal(mergeOutcome(frozen.merge.merging!, regionId(2), cut), 'void')
   const rollback = (index: number, of: Shaped): Entry => entry(11, encodeRollbackMerge(logIndex(index), of.region.epoch, 0))
   t.equal(apply(frozen, rollback(8, frozen)), frozen, 'of another attempt')
   const thawed = apply(frozen, rollback(9, frozen))
@@ -75,20 +75,20 @@ t.test('a region that is frozen, or about to be taken, takes nobody', t => {
 t.test('descendants remember who was taken, and by whom; of what they have forgotten they know that they have', t => {
   const grown = apply(target, commit, frozen)
   const child = { region: grown.region, merge: inheritedFacts(grown.merge) }
-  t.equal(mergeFate(frozen.merge.merging!, regionId(2), child), 'taken')
+  t.equal(mergeOutcome(frozen.merge.merging!, regionId(2), child), 'taken')
   const heir = takingFacts(noMerges, { by: regionId(8), version: 30, source: grown })
   t.same(heir.taken.map(({ regionId: id, by, version }) => [id, by, version]), [[2, 1, 30], [1, 8, 30]])
-  t.equal(mergeFateOfHeir(frozen.merge.merging!, regionId(2), { region: grown.region, merge: heir }), 'taken')
-  t.equal(mergeFateOfHeir(frozen.merge.merging!, regionId(77), { region: grown.region, merge: heir }), 'void')
-  t.equal(mergeFateOfHeir({ ...frozen.merge.merging!, target: regionId(66) }, regionId(77), { region: grown.region, merge: heir }), undefined)
+  t.equal(mergeOutcomeAtSuccessor(frozen.merge.merging!, regionId(2), { region: grown.region, merge: heir }), 'taken')
+  t.equal(mergeOutcomeAtSuccessor(frozen.merge.merging!, regionId(77), { region: grown.region, merge: heir }), 'void')
+  t.equal(mergeOutcomeAtSuccessor({ ...frozen.merge.merging!, target: regionId(66) }, regionId(77), { region: grown.region, merge: heir }), undefined)
   let facts = grown.merge
   for (let version = 10; version < 200; version++) {
     facts = takingFacts(facts, { by: regionId(1), version, source: shaped(version, '', 'a', { confVer: 1, version: 1 }) })
   }
   t.ok(facts.taken.length <= 64)
   const late = { region: { ...grown.region, epoch: { confVer: 4, version: 200 } }, merge: facts }
-  t.equal(mergeFate(frozen.merge.merging!, regionId(2), late), 'unknown')
-  t.equal(mergeFate({ ...frozen.merge.merging!, epoch: { confVer: 4, version: 190 } }, regionId(2), late), 'void')
+  t.equal(mergeOutcome(frozen.merge.merging!, regionId(2), late), 'unknown')
+  t.equal(mergeOutcome({ ...frozen.merge.merging!, epoch: { confVer: 4, version: 190 } }, regionId(2), late), 'void')
   for (const one of [noMerges, frozen.merge, grown.merge, facts]) t.same(decodeMergeFacts(encodeMergeFacts(one)), one)
   t.end()
 })

@@ -1,6 +1,6 @@
 // A region that is asked too much is cut where half of the load goes; one hot key is left alone.
 import t from 'tap'
-import { boundaryMistake, boundaryOf } from '../../../src/common/boundary.js'
+import { validateBoundary, boundaryOf } from '../../../src/common/boundary.js'
 import { emptyBytes, utf8 } from '../../../src/common/bytes.js'
 import { encodeBytes } from '../../../src/common/memcomparable.js'
 import { regionContains } from '../../../src/common/region.js'
@@ -83,7 +83,7 @@ t.test('whatever is asked for, borders are keys: odd bytes and lengths, versions
   }
   const borders = store!.peers(0).map(({ region }) => region.startKey).filter(key => key.length > 0)
   t.ok(borders.length >= 6, `${borders.length} borders`)
-  t.same(borders.filter(key => boundaryMistake(key) !== undefined), [])
+  t.same(borders.filter(key => validateBoundary(key) !== undefined), [])
   t.end()
 })
 

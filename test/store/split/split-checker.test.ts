@@ -1,6 +1,6 @@
 // Regions that hold too much are cut by themselves, into equal parts, at keys that clients can decode.
 import t from 'tap'
-import { boundaryMistake, boundaryOf } from '../../../src/common/boundary.js'
+import { validateBoundary, boundaryOf } from '../../../src/common/boundary.js'
 import { emptyBytes, utf8 } from '../../../src/common/bytes.js'
 import { encodeBytes } from '../../../src/common/memcomparable.js'
 import { ts } from '../../../src/common/ids.js'
@@ -9,7 +9,7 @@ import { BatchOp, Cf } from '../../../src/engine/api.js'
 import { BatchWriter } from '../../../src/engine/batch-writer.js'
 import { versionKey } from '../../../src/mvcc/keys.js'
 import type { StoreConfig } from '../../../src/store/api.js'
-import { storeConfigMistakes, defaultStoreConfig } from '../../../src/store/config.js'
+import { validateStoreConfig, defaultStoreConfig } from '../../../src/store/config.js'
 import { defaultPdConfig } from '../../../src/pd/config.js'
 import { isSmall } from '../../../src/pd/core/merge-checker.js'
 import { RegionRecord } from '../../../src/pd/core/region-record.js'
@@ -55,7 +55,7 @@ t.test('a raw region grows, and is cut until none holds too much', t => {
   t.ok(held.every(bytes => bytes <= small.regionMaxBytes), held.join())
   t.ok(held.length >= 8 && held.length <= 25, `${held.length} regions`)
   t.ok(held.every(bytes => bytes > small.regionSplitBytes / 4), 'no small rests')
-  t.same(regionsOf(cluster).slice(1).filter(({ startKey }) => boundaryMistake(startKey) !== undefined), [], 'each begins with a key')
+  t.same(regionsOf(cluster).slice(1).filter(({ startKey }) => validateBoundary(startKey) !== undefined), [], 'each begins with a key')
   const regions = held.length
   cluster.world.runFor(60_000)
   t.equal(regionsOf(cluster).length, regions, 'and that is that')
@@ -73,7 +73,7 @@ t.test('records of transactions count, and borders have no timestamp', t => {
   cluster.world.runFor(3_000)
   const held = sizes(cluster, Cf.Write)
   t.ok(held.length >= 5 && held.every(bytes => bytes <= small.regionMaxBytes), held.join())
-  t.same(regionsOf(cluster).slice(1).filter(({ startKey }) => boundaryMistake(startKey) !== undefined), [])
+  t.same(regionsOf(cluster).slice(1).filter(({ startKey }) => validateBoundary(startKey) !== undefined), [])
   t.end()
 })
 
@@ -92,8 +92,8 @@ t.test('many keys are too many, however short; one key is not cut', t => {
 })
 
 t.test('limits that would cut and merge for ever are refused', t => {
-  t.match(storeConfigMistakes({ ...defaultStoreConfig, regionSplitBytes: 100, regionMaxBytes: 110 }), [/must be 1.25 times/])
-  t.same(storeConfigMistakes(defaultStoreConfig), [])
+  t.match(validateStoreConfig({ ...defaultStoreConfig, regionSplitBytes: 100, regionMaxBytes: 110 }), [/must be 1.25 times/])
+  t.same(validateStoreConfig(defaultStoreConfig), [])
   t.end()
 })
 

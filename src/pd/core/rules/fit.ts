@@ -59,7 +59,7 @@ export function nearnessOf(view: PeerView, { peers, rules, stores }: FitCase): n
 
 const isVoter = ({ peer }: PeerView): boolean => peer.role !== 'learner'
 
-const isAmiss = ({ role }: PlacementRule, { peer: { peerId } }: PeerView, leaderId: PeerId): boolean =>
+const isMismatch = ({ role }: PlacementRule, { peer: { peerId } }: PeerView, leaderId: PeerId): boolean =>
   role === 'leader' ? peerId !== leaderId : role !== 'voter' && peerId === leaderId
 
 /** Ranks replicas, best first: the leader, then by health, being caught up, free space and fewest regions. */
@@ -121,7 +121,7 @@ export function fitRegion(of: FitCase, leaderId: PeerId): RegionFit {
     if (!serves(view, rule, stores)) return 2 * weights.missing
     const silent = isWhole || (isVoter(view) && view.isHealthy) ? 0 : weights.silent
     const role = isVoter(view) === isVoting(rule) ? 0 : weights.role
-    const leading = isAmiss(rule, view, leaderId) ? weights.leading : 0
+    const leading = isMismatch(rule, view, leaderId) ? weights.leading : 0
     return silent + near.get(view)! * weights.near + role + leading + ranks.get(view)! * weights.rank
   }
   const nobody = slots.map(() => weights.missing)
@@ -136,19 +136,19 @@ export function fitRegion(of: FitCase, leaderId: PeerId): RegionFit {
 }
 
 /** The number of replicas that lead against their rule, or should lead and do not. */
-export function amiss({ served }: RegionFit, { rules }: KeyRules, leaderId: PeerId): number {
-  return rules.reduce((sum, rule, at) => sum + served[at]!.filter(view => isAmiss(rule, view, leaderId)).length, 0)
+export function leaderMismatches({ served }: RegionFit, { rules }: KeyRules, leaderId: PeerId): number {
+  return rules.reduce((sum, rule, at) => sum + served[at]!.filter(view => isMismatch(rule, view, leaderId)).length, 0)
 }
 
 /**
  * How badly this replica would fit the rules as the leader; 0 if it fits.
  * @param known  the fit with this replica as leader, if already computed
  */
-export function leaderMisfit(view: PeerView, of: FitCase, known?: RegionFit): number {
+export function leaderPenalty(view: PeerView, of: FitCase, known?: RegionFit): number {
   const { rules, stores, peers } = of
   if (!rules.rules.some(rule => isVoting(rule) && serves(view, rule, stores))) return Infinity
   if (!rules.caresWhoLeads && peers.length <= rules.voters) return 0
   const { peerId } = view.peer
   const fit = known ?? fitRegion(of, peerId)
-  return amiss(fit, rules, peerId) * 2 + (fit.spare.includes(view) ? 1 : 0)
+  return leaderMismatches(fit, rules, peerId) * 2 + (fit.spare.includes(view) ? 1 : 0)
 }

@@ -1,4 +1,4 @@
-import { boundaryMistake } from '../../../common/boundary.js'
+import { validateBoundary } from '../../../common/boundary.js'
 import { fromHex, toHex, utf8 } from '../../../common/bytes.js'
 import { isObject, parseJson } from '../../../common/json.js'
 import { err, ok } from '../../../common/result.js'
@@ -126,7 +126,7 @@ class Fields {
   key(key: string): string {
     const value = this.#value[key] ?? ''
     const bytes = typeof value === 'string' ? fromHex(value) : undefined
-    const mistake = bytes === undefined ? 'it is not hex' : bytes.length === 0 ? undefined : boundaryMistake(bytes, true)
+    const mistake = bytes === undefined ? 'it is not hex' : bytes.length === 0 ? undefined : validateBoundary(bytes, true)
     if (mistake !== undefined) this.wrong(`${key} must be a region boundary in hex, as PD lists it, not ${told(value)}: ${mistake}`)
     return bytes === undefined ? '' : keyText(bytes)
   }

@@ -1,7 +1,7 @@
 import type { PeerId } from '../../../common/ids.js'
 import type { PeerView } from '../peer-view.js'
 import { constraintsText, isTogether } from './constraints.js'
-import { amiss, fitRegion, labelsOf } from './fit.js'
+import { leaderMismatches, fitRegion, labelsOf } from './fit.js'
 import type { FitCase } from './fit.js'
 import { isVoting, ruleName } from './rule.js'
 import type { PlacementRule } from './rule.js'
@@ -33,7 +33,7 @@ export function violationsOf(of: FitCase, leaderId: PeerId): readonly string[] {
   const spare = fit.spare.filter(({ peer }) => peer.role !== 'learner')
   if (spare.length > 0) mistakes.push(`no rule needs the replica on store ${storesText(spare)}`)
   const leader = of.peers.find(({ peer }) => peer.peerId === leaderId)
-  if (leader !== undefined && amiss(fit, of.rules, leaderId) > 0) {
+  if (leader !== undefined && leaderMismatches(fit, of.rules, leaderId) > 0) {
     const wanted = rules.find(rule => rule.role === 'leader')
     const where = wanted === undefined ? '' : `: rule ${ruleName(wanted)} requires the leader elsewhere${whereText(wanted)}`
     mistakes.push(`store ${leader.peer.storeId} should not lead${where}`)

@@ -1,10 +1,10 @@
 /** evict-leader, evict-slow-store and evict-stopping-store; and their opposite, grant-leader. None of them waits for a cooldown. */
 import type { StoreId } from '../../../common/ids.js'
 import { planOf } from '../operator-steps.js'
-import { leaderMisfits, rulesOf } from '../placement.js'
+import { leaderPenalties, rulesOf } from '../placement.js'
 import type { RegionRecord } from '../region-record.js'
 import type { Decisions } from './decisions.js'
-import { busyRefusal, heirRefusal, leaderTargetRefusal, transferRefusal } from './filters.js'
+import { busyRefusal, transfereeRefusal, leaderTargetRefusal, transferRefusal } from './filters.js'
 import { transferStep } from './moves.js'
 import type { Round, Scheduler } from './round.js'
 import type { StoreSums } from './store-sums.js'
@@ -27,14 +27,14 @@ function evict(round: Round, decisions: Decisions, region: RegionRecord, reason:
   // An eviction replaces a balancing move that is waiting for a Raft snapshot.
   const givesWay = pending?.source === 'scheduler' && pending.operator.kind === 'addLearner'
   if (!givesWay && !decisions.accepts(regionId, 0, busyRefusal(round, region))) return
-  const able = round.followersOf(region).filter(to => decisions.accepts(regionId, to.storeId, heirRefusal(round, region, to)))
+  const able = round.followersOf(region).filter(to => decisions.accepts(regionId, to.storeId, transfereeRefusal(round, region, to)))
   // An eviction does not wait for a voter that the placement rules want as the leader, but takes the one that they object to least.
   const { config, liveness } = round.cluster
-  const misfits = leaderMisfits(region.peers(), rulesOf(config, region.peerCount).at(region.start), round.views)
-  const [heir] = able.sort(({ storeId: left }, { storeId: right }) =>
-    misfits.get(left)! - misfits.get(right)! || liveness.compareTargets(region.leaderStore, left, right))
-  if (heir === undefined) decisions.accepts(regionId, 0, 'no other replica can lead it')
-  else round.start(decisions, region, planOf(transferStep(region, heir)), reason)
+  const penalties = leaderPenalties(region.peers(), rulesOf(config, region.peerCount).at(region.start), round.views)
+  const [transferee] = able.sort(({ storeId: left }, { storeId: right }) =>
+    penalties.get(left)! - penalties.get(right)! || liveness.compareTargets(region.leaderStore, left, right))
+  if (transferee === undefined) decisions.accepts(regionId, 0, 'no other replica can lead it')
+  else round.start(decisions, region, planOf(transferStep(region, transferee)), reason)
 }
 
 export const grantLeaders = (id: StoreId): Scheduler => ({

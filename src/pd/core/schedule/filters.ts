@@ -6,7 +6,7 @@ import type { StoreId } from '../../../common/ids.js'
 import { peerViewOf } from '../peer-view.js'
 import { leaderRefusal, regionViolations, rulesOf } from '../placement.js'
 import type { RegionRecord } from '../region-record.js'
-import { hasRoomFor, isLowSpace, spaceText } from '../store-space.js'
+import { hasSpaceFor, isLowSpace, spaceText } from '../store-space.js'
 import type { StoreSpace } from '../store-space.js'
 import type { Round } from './round.js'
 import { meanOf } from './store-sums.js'
@@ -52,13 +52,13 @@ export function leaderTargetRefusal(round: Round, store: StoreSums): string | un
 }
 
 /** Why this store could not take over the leadership now, regardless of the placement rules. */
-export function heirRefusal(round: Round, region: RegionRecord, store: StoreSums): string | undefined {
+export function transfereeRefusal(round: Round, region: RegionRecord, store: StoreSums): string | undefined {
   const { storeId } = store
   const peer = region.peerOn(storeId)
   if (peer?.role !== 'voter') return `store ${storeId} has no voter of this region`
   if (region.down.some(down => down.peerId === peer.peerId)) return `its replica on store ${storeId} does not respond`
   if (region.pending.includes(peer.peerId)) return `its replica on store ${storeId} has not caught up`
-  return leaderTargetRefusal(round, store) ?? round.cluster.conditions.doubtOf(storeId)
+  return leaderTargetRefusal(round, store) ?? round.cluster.conditions.suspicionOf(storeId)
 }
 
 export function grantRefusal({ cluster }: Round, { leaderStore: store }: RegionRecord): string | undefined {
@@ -69,12 +69,12 @@ export const unstableRefusal = ({ cluster }: Round, region: RegionRecord, to: St
   cluster.liveness.instability(region.leaderStore, to)
 
 export function transferRefusal(round: Round, region: RegionRecord, to: StoreSums): string | undefined {
-  return heirRefusal(round, region, to) ?? grantRefusal(round, region) ?? unstableRefusal(round, region, to.storeId)
+  return transfereeRefusal(round, region, to) ?? grantRefusal(round, region) ?? unstableRefusal(round, region, to.storeId)
     ?? leaderRefusal(region, region.peerOn(to.storeId)!, round.views, round.cluster.config)
 }
 
 export function transferDelay({ cluster: { config, conditions } }: Round, { storeId, transfers }: StoreSums): string | undefined {
-  return transfers < config.leaderScheduleLimit ? conditions.doubtOf(storeId)
+  return transfers < config.leaderScheduleLimit ? conditions.suspicionOf(storeId)
     : `store ${storeId} has ${transfers} transfers under way (leader-schedule-limit)`
 }
 
@@ -91,8 +91,8 @@ export function replicaTargetRefusal(round: Round, store: StoreSums, bytes = 0):
   const { storeId, view } = store
   const { conditions, config } = round.cluster
   const space = spaceAfter(round, store, bytes)
-  const isShort = isLowSpace(space, view.regions, config) || !hasRoomFor(space, 0)
-  return absenceRefusal(store) ?? conditions.ailment(storeId)
+  const isShort = isLowSpace(space, view.regions, config) || !hasSpaceFor(space, 0)
+  return absenceRefusal(store) ?? conditions.unhealthyReason(storeId)
     ?? (isShort ? `store ${storeId} is short of space: ${spaceText(view.space)}` : undefined)
 }
 
@@ -110,5 +110,5 @@ export function storeDelay({ cluster, nowMs }: Round, store: StoreSums, way: 'ad
   const stats = liveness.statsOf(storeId)
   const snapshots = Math.max(stats?.snapshotsReceiving ?? 0, stats?.snapshotsSending ?? 0)
   if (snapshots >= config.maxSnapshots) return `store ${storeId} has ${snapshots} raft snapshots under way (max-snapshot-count)`
-  return conditions.doubtOf(storeId) ?? priority.refusal(0, nowMs) ?? limits.refusal(storeId, way, nowMs)
+  return conditions.suspicionOf(storeId) ?? priority.refusal(0, nowMs) ?? limits.refusal(storeId, way, nowMs)
 }

@@ -70,11 +70,11 @@ export const moveLeader: Move = {
   },
 }
 
-const heirOf = (round: Round, region: RegionRecord): StoreSums | undefined =>
+const transfereeOf = (round: Round, region: RegionRecord): StoreSums | undefined =>
   round.followersOf(region).find(store => transferRefusal(round, region, store) === undefined)
 
 const keepsLead = (round: Round, region: RegionRecord, from: StoreSums): boolean =>
-  region.leaderStore === from.storeId && heirOf(round, region) === undefined
+  region.leaderStore === from.storeId && transfereeOf(round, region) === undefined
 
 /**
  * Adds a learner, which catches up and replaces a replica. If that replica leads, it first transfers leadership to another
@@ -94,6 +94,6 @@ export const moveReplica: Move = {
     }
     const peers: readonly PeerRef[] = [{ ...peer, role: 'voter' }, { ...old, role: 'learner' }]
     const { steps } = replacePlan({ kind: 'changePeers', ...place, peers }, [peer])
-    return { name, steps: old.peerId === region.leaderId ? [transferStep(region, heirOf(round, region)!), ...steps] : steps }
+    return { name, steps: old.peerId === region.leaderId ? [transferStep(region, transfereeOf(round, region)!), ...steps] : steps }
   },
 }

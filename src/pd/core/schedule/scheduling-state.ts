@@ -63,7 +63,7 @@ export class SchedulingState {
 
   apply(change: SchedulingChange, stores: Stores): Result<number, RequestError> {
     const reason = change.kind === 'add' ? this.#conflict(entryOf(change.name, change.start, change.end), stores)
-      : 'storeId' in change ? storeMistake(change.storeId, stores) : undefined
+      : 'storeId' in change ? validateStore(change.storeId, stores) : undefined
     if (reason !== undefined) return err({ kind: 'InvalidArgument', reason })
     this.#isUntouched = false
     if ('name' in change) this.tuning.pausedUntilMs.delete(change.name)
@@ -99,7 +99,7 @@ export class SchedulingState {
     const others = this.schedulers.filter(one => one.name !== name)
     if (store !== undefined) {
       const rival = others.find(one => one.storeId === store)
-      return rival === undefined ? storeMistake(store, stores) : `${name} conflicts with ${rival.name}; remove that scheduler first`
+      return rival === undefined ? validateStore(store, stores) : `${name} conflicts with ${rival.name}; remove that scheduler first`
     }
     const ranges = others.filter(one => one.kind === kind)
     const rival = ranges.find(one => (end === '' || one.start < end) && (one.end === '' || start < one.end))
@@ -143,7 +143,7 @@ function entryOf(name: string, start: string, end: string): SchedulerEntry {
   return { ...parsed, start, end, isPaused: false }
 }
 
-export function storeMistake(id: StoreId, stores: Stores): string | undefined {
+export function validateStore(id: StoreId, stores: Stores): string | undefined {
   const state = stores.get(id)?.state
   if (state !== undefined) return state === 'tombstone' ? `store ${id} is a tombstone` : undefined
   return noStoreText(id, stores.values())

@@ -26,10 +26,10 @@ export class StoreConditions {
 
   /** Marks a store as suspect until its next heartbeat. A dead store looks alive for a while, and emptier than all the others. */
   doubt(store: StoreId, sign: string): void { this.#doubts.set(store, `store ${store} ${sign} and has sent no heartbeat since`) }
-  doubtOf(store: StoreId): string | undefined { return this.#doubts.get(store) }
+  suspicionOf(store: StoreId): string | undefined { return this.#doubts.get(store) }
 
   /** Why the store should receive neither leaders nor replicas. */
-  ailment(store: StoreId): string | undefined {
+  unhealthyReason(store: StoreId): string | undefined {
     const settings = this.#settings()
     if (this.#stopping.has(store)) return `store ${store} is stopping`
     const isSlow = settings.slowStore === store || (settings.isOn('evict-slow-store') && this.slow.isSlow(store))
@@ -38,7 +38,7 @@ export class StoreConditions {
 
   /** Why the store should receive no leaders. */
   leaderBar(store: StoreId): string | undefined {
-    return this.#settings().isOn(`evict-leader-${store}`) ? `the leaders of store ${store} are evicted` : this.ailment(store)
+    return this.#settings().isOn(`evict-leader-${store}`) ? `the leaders of store ${store} are evicted` : this.unhealthyReason(store)
   }
 
   isGranted(store: StoreId): boolean { return this.#settings().isOn(`grant-leader-${store}`) }

@@ -55,11 +55,12 @@ export const transfer: Handler = async call => {
 
 export const resign: Handler = async call => {
   const { node } = call
-  const [heir] = node.members().filter(({ isLeader, role, memberId }) => !isLeader && role === 'voter' && node.group.answers(memberId))
+  const [transferee] = node.members()
+    .filter(({ isLeader, role, memberId }) => !isLeader && role === 'voter' && node.group.answers(memberId))
     .sort((left, right) => node.preference.compare(left.memberId, right.memberId))
-  if (heir === undefined) throw invalid('no other voter of PD is responding: start or add one first')
-  const result = await call.attempt('TransferPdLeader', { memberId: heir.memberId })
+  if (transferee === undefined) throw invalid('no other voter of PD is responding: start or add one first')
+  const result = await call.attempt('TransferPdLeader', { memberId: transferee.memberId })
   // NotLeader means success here. Forwarding the request would make the next leader resign too.
   if (!result.ok && result.error.kind !== 'NotLeader') throw apiErrorOf(result.error)
-  return `Leadership is being transferred to ${heir.name}.`
+  return `Leadership is being transferred to ${transferee.name}.`
 }

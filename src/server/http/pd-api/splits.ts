@@ -1,5 +1,5 @@
 /** Splitting and scattering. Splits are sent directly to the region's leader, whose response shows whether they happened. */
-import { boundaryMistake } from '../../../common/boundary.js'
+import { validateBoundary } from '../../../common/boundary.js'
 import { errorText } from '../../../common/error-text.js'
 import { regionId } from '../../../common/ids.js'
 import type { RegionId } from '../../../common/ids.js'
@@ -22,7 +22,7 @@ const pauseMs = 100
 export function splitKeys(call: Call, input: Input): readonly string[] {
   const keys = input.list(call.leader.config.splitCountMax).map(one => {
     const key = call.keys.engineKey(one.hex())
-    const mistake = boundaryMistake(key, hasFeature(call.node.state.features, 'tidbBoundaries')) ?? call.leader.keyMistake(key)
+    const mistake = validateBoundary(key, hasFeature(call.node.state.features, 'tidbBoundaries')) ?? call.leader.validateKey(key)
     if (mistake !== undefined) throw invalid(`cannot split at ${one.name}: ${mistake}`)
     return keyText(key)
   })
