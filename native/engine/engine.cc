@@ -106,13 +106,15 @@ rocksdb::ColumnFamilyOptions FamilyOptions(const EngineOptions& options, size_t 
   cf.memtable_factory = NewTreeMemtables();
   cf.level_compaction_dynamic_level_bytes = true;
   cf.target_file_size_base = 16 << 20;
+  cf.target_file_size_multiplier = 2;  // every file keeps a reader open, and most are in the lowest level
   cf.max_bytes_for_level_base = 128 << 20;
   if (family == kFamilyDefault || family == kFamilyWrite) {
     // Each replica that comes or goes leaves a tiny file over all keys, and compacting those rewrites a whole level. Full memtables
     // reach max_bytes_for_level_base first, which starts a compaction as well.
     cf.level0_file_num_compaction_trigger = 12;
-    cf.level0_slowdown_writes_trigger = 28;
   }
+  // The same for all families: each flush adds a file to the small ones too, and their compactions wait behind those of the large ones.
+  cf.level0_slowdown_writes_trigger = 28;
   cf.compression_per_level = {rocksdb::kNoCompression,  rocksdb::kNoCompression,  rocksdb::kLZ4Compression, rocksdb::kLZ4Compression,
                               rocksdb::kLZ4Compression, rocksdb::kLZ4Compression, rocksdb::kLZ4Compression};
   rocksdb::BlockBasedTableOptions table;
@@ -214,6 +216,16 @@ std::vector<Damage> Engine::TakeDamages() {
     if (!status.ok()) isUnbound_ = false;
   }
   return found;
+}
+
+uint64_t Engine::Level0Files() const {
+  if (isUnbound_) return 0;
+  uint64_t most = 0;
+  for (auto* family : families_) {
+    std::string count;
+    if (db_->GetProperty(family, "rocksdb.num-files-at-level0", &count)) most = std::max<uint64_t>(most, std::stoull(count));
+  }
+  return most;
 }
 
 rocksdb::Status Engine::Ingest(const std::vector<rocksdb::IngestExternalFileArg>& files, const std::string& start, const std::string& end) {

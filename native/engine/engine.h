@@ -124,6 +124,8 @@ class Engine {
    * pile up and reads get slower until the damaged one is gone, which is better than to stand still. JS thread.
    */
   std::vector<Damage> TakeDamages();
+  /** The most level-0 files of any family, or 0 once writes no longer wait for compactions (see TakeDamages). JS thread. */
+  uint64_t Level0Files() const;
 
   /** Snapshots are process-wide numbers, so that a worker reads at one that the main thread took. */
   uint32_t TakeSnapshot(const void* owner);

@@ -285,7 +285,7 @@ napi_value Damages(napi_env env, napi_callback_info info) {
 }
 
 /** engineStats(handle): [diskBytes, memtableBytes, pendingCompactionBytes, stalled, references, snapshots, rangeTombstones,
- *  outOfSpace, rangeCompactionsPending, rangeCompactionsFailed] */
+ *  outOfSpace, rangeCompactionsPending, rangeCompactionsFailed, level0Files] */
 napi_value Stats(napi_env env, napi_callback_info info) {
   Args<1> args(env, info);
   EngineSession* session = nullptr;
@@ -294,7 +294,7 @@ napi_value Stats(napi_env env, napi_callback_info info) {
   Engine* engine = session->engine();
   const char* const properties[] = {"rocksdb.total-sst-files-size", "rocksdb.cur-size-all-mem-tables",
                                     "rocksdb.estimate-pending-compaction-bytes"};
-  double values[10] = {};
+  double values[11] = {};
   for (size_t i = 0; i < 3; i++) {
     for (auto* family : engine->families()) {
       uint64_t value = 0;
@@ -313,9 +313,10 @@ napi_value Stats(napi_env env, napi_callback_info info) {
   const Compactor::Counts compactions = session->compactor->counts();
   values[8] = static_cast<double>(compactions.pending);
   values[9] = static_cast<double>(compactions.failed);
+  values[10] = static_cast<double>(engine->Level0Files());
   napi_value result = nullptr;
-  napi_create_array_with_length(env, 10, &result);
-  for (uint32_t i = 0; i < 10; i++) napi_set_element(env, result, i, Number(env, values[i]));
+  napi_create_array_with_length(env, 11, &result);
+  for (uint32_t i = 0; i < 11; i++) napi_set_element(env, result, i, Number(env, values[i]));
   return result;
 }
 

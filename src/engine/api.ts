@@ -121,6 +121,8 @@ export interface EngineStats {
   readonly diskBytes: number
   readonly memtableBytes: number
   readonly pendingCompactionBytes: number
+  /** The most level-0 files of any column family. 0 after disk damage, when writes no longer wait for compactions. */
+  readonly level0Files?: number
   readonly stalled: boolean
   /** Asynchronous reads that are queued, or whose callback has not run yet. */
   readonly readsWaiting: number

@@ -224,10 +224,10 @@ export class RocksEngine implements Engine {
 
   stats(): EngineStats {
     try {
-      const [diskBytes, memtableBytes, pendingCompactionBytes, stalled, , , rangeTombstones, outOfSpace, pending, failed]
+      const [diskBytes, memtableBytes, pendingCompactionBytes, stalled, , , rangeTombstones, outOfSpace, pending, failed, level0Files]
         = addon.engineStats(this.#handle)
       return {
-        diskBytes: diskBytes!, memtableBytes: memtableBytes!, pendingCompactionBytes: pendingCompactionBytes!,
+        diskBytes: diskBytes!, memtableBytes: memtableBytes!, pendingCompactionBytes: pendingCompactionBytes!, level0Files: level0Files!,
         stalled: stalled !== 0, readsWaiting: this.reads.waiting, rangeTombstones: rangeTombstones!,
         isOutOfSpace: outOfSpace !== 0, rangeCompactions: { pending: pending!, failed: failed! },
         calls: callsOf(addon.engineCalls(this.#handle), this.reads.left),

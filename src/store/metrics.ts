@@ -63,6 +63,8 @@ export function storeMetrics(parts: CountedParts): Readonly<Record<string, numbe
     store_apply_bytes_pending: pump.pendingBytes, raft_log_disk_bytes: space.diskBytes,
     raft_log_live_bytes: space.liveBytes, raft_log_pinned_bytes: space.pinnedBytes, engine_disk_bytes: stats.diskBytes,
     engine_memtable_bytes: stats.memtableBytes, engine_pending_compaction_bytes: stats.pendingCompactionBytes,
+    engine_level0_files: stats.level0Files ?? 0, store_compaction_backlog_ratio: shared.backlog.level,
+    store_writes_paused_seconds_total: shared.backlog.pausedMs / 1_000, snapshots_delayed_total: shared.backlog.snapshotsDelayed,
     engine_stalled: stats.stalled ? 1 : 0, engine_reads_waiting: stats.readsWaiting,
     engine_range_tombstones: stats.rangeTombstones, ...quarantine.metrics(), ...sweeper?.metrics(), ...versions?.metrics(),
     ...shared.pins.metrics(),

@@ -26,6 +26,7 @@ import { Reclaimer } from './gc/reclaimer.js'
 import { RegionTable } from './region-table.js'
 import { SafePoint } from './gc/safe-point.js'
 import { Timetable } from './peer/timetable.js'
+import { CompactionBacklog } from './write/compaction-backlog.js'
 import { WriteLedger } from './write/write-ledger.js'
 
 /** Counters since the process started, for /metrics. */
@@ -102,6 +103,7 @@ export class StoreShared {
   readonly safePoint: SafePoint
   readonly applier: Applier
   readonly reclaimer: Reclaimer
+  readonly backlog: CompactionBacklog<Peer>
   readonly counters: StoreCounters = {
     turns: 0, regionTicks: 0, appends: 0, syncs: 0, writes: 0, leaseReads: 0, indexReads: 0, replicaReads: 0, messagesIn: 0,
     messagesRefused: 0,
@@ -135,7 +137,7 @@ export class StoreShared {
   /** An entry of a consistency check is being applied; see CheckPoints. */
   onCheckPoint: (region: Region, entry: Entry) => void = () => {}
 
-  constructor(readonly deps: StoreDependencies, childAction: (child: Region) => ChildAction) {
+  constructor(readonly deps: StoreDependencies, childAction: (child: Region) => ChildAction, resume: (peer: Peer) => void) {
     this.env = deps.env
     this.config = deps.config
     this.ttlClock = deps.ttlClock ?? localTtlClock(deps.env)
@@ -148,6 +150,7 @@ export class StoreShared {
     this.applyLatency = new LatencyWatch(deps.env.clock)
     this.pins = new Pins(this)
     this.reclaimer = new Reclaimer(engine, deps.config)
+    this.backlog = new CompactionBacklog({ clock: deps.env.clock, config: deps.config, later: (ms, run) => { this.later(ms, run) }, resume })
     this.safePoint = new SafePoint(this.log)
     this.applier = new Applier({
       engine, evaluator, childAction, diskTimes, guarded: run => { this.guarded(run) },

@@ -91,13 +91,13 @@ class Store implements StoreApi {
   constructor(deps: StoreDependencies) {
     const mistakes = validateStoreConfig(deps.config)
     if (mistakes.length > 0) throw new Error(`store configuration: ${mistakes.join('; ')}`)
-    const shared = new StoreShared(deps, child => this.#lifecycle.childAction(child))
+    const shared = new StoreShared(deps, child => this.#lifecycle.childAction(child), peer => { this.#turn.markDirty(peer) })
     this.#shared = shared
     this.#pressure = new WritePressure(deps.config)
     this.#context = {
       env: deps.env, log: deps.raftLog, config: deps.config, ledger: shared.ledger, ticks: shared.timetable.ticks,
       leaderChoice: shared.leaderChoice, ttlClock: shared.ttlClock, onGrown: peer => { this.#splitChecker.note(peer) },
-      makeSnapshot: (peer, requestIndex, to) => this.#sender.make(peer, requestIndex, to),
+      backlog: shared.backlog, makeSnapshot: (peer, requestIndex, to) => this.#sender.make(peer, requestIndex, to),
     }
     this.#turn = new Turn(shared, this.#turnEvents())
     this.#disk = new DiskWatch(deps.storeId, deps.config.reserveDiskBytes)
@@ -236,7 +236,9 @@ class Store implements StoreApi {
   /** @returns whether another tick is needed even if no replica is due */
   #tick(): boolean {
     if (this.#shared.ledger.count > 0 || this.#pressure.refusal !== undefined || this.#turn.pump.pendingBytes > 0) {
-      this.#pressure.look(this.#turn.pump.pendingBytes, this.#shared.engine.stats())
+      const stats = this.#shared.engine.stats()
+      this.#pressure.look(this.#turn.pump.pendingBytes, stats)
+      this.#shared.backlog.update(stats)
     }
     this.#ticks.next()
     return this.#pressure.refusal !== undefined
@@ -245,7 +247,9 @@ class Store implements StoreApi {
   #patrol(): void {
     const { env, deps, engine } = this.#shared
     const now = env.clock.monotonicMs()
-    const isShort = this.#disk.look(deps.diskSpace?.(), engine.stats().isOutOfSpace) || this.#disk.isUrgent
+    const stats = engine.stats()
+    this.#shared.backlog.update(stats)
+    const isShort = this.#disk.look(deps.diskSpace?.(), stats.isOutOfSpace) || this.#disk.isUrgent
     const isNews = this.#shared.neighbours.patrol()
     if (lookAtLatency(this.#shared) || isShort || isNews) deps.pd.storeHeartbeat(this.stats())
     this.#shared.pins.patrol(now)

@@ -130,6 +130,7 @@ export class Turn {
       shared.timetable.plan(peer)
     }
     if (this.pump.hasBacklog) this.schedule()
+    shared.backlog.onTurnEnd()
   }
 
   #release(): void {

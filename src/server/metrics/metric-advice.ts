@@ -1,3 +1,5 @@
+const slowDisk = 'If it stays high, the disk is too slow: write less or add a store.'
+
 /** Advice for each metric's HELP line. The first pattern that matches the name is used. */
 const advice: readonly (readonly [RegExp, string])[] = [
   [/^tls_certificate/, 'If it is below two weeks, replace the files; the node reloads them.'],
@@ -10,6 +12,7 @@ const advice: readonly (readonly [RegExp, string])[] = [
   [/damaged$|damaged_files|reads_failed|replicas_checked/, 'If data is corrupt, run karst ctl region check and replace the disk.'],
   [/slow(_score)?$|disk_(hung|stalled)|log_sync_|^engine_write/, 'If one node stands out, check its disk with iostat and dmesg.'],
   [/disk_|low_space|^raft_log_.*bytes|expired_(bytes|rows)/, 'If space runs short, delete data or add a store.'],
+  [/compaction_backlog|writes_paused|snapshots_delayed/, slowDisk],
   [/^(pd_)?gc_|^store_pin/, 'If old versions pile up, karst ctl gc shows what is blocking GC.'],
   [/resolved_ts|^txn_(regions|watch)/, 'If watchers or stale reads lag, karst ctl resolved shows the cause.'],
   [/^txn_/, 'If it stays high, karst ctl lock lists the keys and transactions.'],
@@ -19,7 +22,7 @@ const advice: readonly (readonly [RegExp, string])[] = [
   [/^pd_(region|store)/, 'Run karst ctl status to see which need attention.'],
   [/^snapshot/, 'If replicas move slowly, check the network and server.snap-io-max-bytes-per-sec.'],
   [/block_cache|cold_reads|reads_waiting/, 'If many reads wait for the disk, raise storage.block-cache.capacity.'],
-  [/^engine_(stalled|memtable|pending)|_pending$|engine_behind/, 'If it stays high, the disk is too slow: write less or add a store.'],
+  [/^engine_(stalled|memtable|pending|level0)|_pending$|engine_behind/, slowDisk],
   [/^(event_loop|engine_loop|process_cpu)/, 'If latency grows with it, give the node a core of its own or add a store.'],
   [/^process_.*bytes/, 'If it nears the memory of the machine, lower storage.block-cache.capacity.'],
   [/^raft_elections|^transport_raft_(link|dropped|queued)/, 'If it keeps changing, check the network between the nodes.'],

@@ -31,6 +31,7 @@ import type { AdminDone } from './proposals.js'
 import type { RegionLoad } from '../split/region-load.js'
 import { Removals } from '../membership/removals.js'
 import type { DestroyedPeer } from '../apply/state-records.js'
+import type { CompactionBacklog } from '../write/compaction-backlog.js'
 import type { QueuedWrite, WriteLedger } from '../write/write-ledger.js'
 import { isOvertaken } from '../write/write-watch.js'
 import type { WriteWatch } from '../write/write-watch.js'
@@ -52,6 +53,7 @@ export interface PeerContext {
   readonly log: RaftLog
   readonly config: StoreConfig
   readonly ledger: WriteLedger
+  readonly backlog: CompactionBacklog<Peer>
   readonly ticks: Ticks
   readonly ttlClock: TtlClock
   readonly leaderChoice: LeaderChoice
@@ -197,8 +199,8 @@ export class Peer implements Locality {
   }
   get hasWork(): boolean {
     if (this.isRemoved || this.isTaken) return false
-    return (this.queue.length > 0 && !this.isHandingOver) || this.driver.rounds.hasQueued || this.node.hasReady() ||
-      (this.held.length > 0 && !this.isInstalling)
+    return (this.queue.length > 0 && !this.isHandingOver && !this.#context.backlog.isWaiting(this)) || this.driver.rounds.hasQueued ||
+      this.node.hasReady() || (this.held.length > 0 && !this.isInstalling)
   }
   get hardState(): HardState { return { term: this.node.term, vote: this.node.vote, commit: this.node.committed } }
 
@@ -287,7 +289,8 @@ export class Peer implements Locality {
   /** Proposes the queued writes. During a leader transfer they wait: usually for milliseconds, at most for an election timeout. */
   proposeQueued(answers: (() => void)[]): void {
     if (this.isHandingOver && !this.isRemoved) return
-    const { ledger } = this.#context
+    const { ledger, backlog } = this.#context
+    if (this.isLeader && !this.isRemoved && backlog.delays(this)) return
     for (let bytes = 0; this.queue.length > 0 && bytes < storeLimits.proposeTurnBytes;) {
       const region = this.region
       if (!this.isLeader || region === undefined || this.isRemoved) return this.#refuseQueue(answers)
@@ -304,6 +307,7 @@ export class Peer implements Locality {
       const data = encodeData({ writes, isConditional }, region.epoch, this.#context.ttlClock.nowMs(), isShortLived)
       bytes += data.length
       this.#count(data.length)
+      backlog.onProposed(data.length)
       for (const write of writes) write.records = emptyBytes
       if (!this.#propose(() => this.node.propose(data), writes, undefined)) {
         const error = this.dropReason()

@@ -30,12 +30,13 @@ export class SnapshotArrivals {
 
   constructor(ports: ArrivalPorts) { this.#ports = ports }
 
-  /** Checks space and overlaps before any row is sent. `arrived` checks the range again. Without `first`, only space is checked. */
+  /** Checks overlaps, space and compaction before any row is sent. `arrived` checks the range again. Without `first`, checks only space. */
   refusal(bytes: number, first?: RaftEnvelope): ServerError | undefined {
     if (first === undefined) return this.#ports.disk.snapshotRefusal(bytes)
     const { region, merge } = decodeSnapshotData(first.message.snapshot!.data)!
     const { inTheWay } = this.#overlaps(region, merge)
-    return inTheWay === undefined ? this.#ports.disk.snapshotRefusal(bytes) : { kind: 'EpochNotMatch', currentRegions: [inTheWay] }
+    if (inTheWay !== undefined) return { kind: 'EpochNotMatch', currentRegions: [inTheWay] }
+    return this.#ports.disk.snapshotRefusal(bytes) ?? this.#ports.shared.backlog.snapshotRefusal()
   }
 
   #overlaps({ regionId, startKey, endKey }: Region, merge: MergeFacts): { there: readonly Region[]; inTheWay: Region | undefined } {

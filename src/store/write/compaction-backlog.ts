@@ -1,0 +1,102 @@
+import type { Clock } from '../../common/env.js'
+import type { ServerError } from '../../common/errors.js'
+import type { EngineStats } from '../../engine/api.js'
+import type { StoreConfig } from '../api.js'
+
+export const backlogLimits = {
+  /** A compaction of level 0 starts at 12 files at the latest, and RocksDB delays all writes at 28 (native/engine/engine.cc). */
+  level0FilesMin: 16,
+  level0FilesMax: 28,
+  /** Pending compaction bytes count from this share of the limit at which writes are rejected. */
+  pendingShareMin: 0.5,
+  /** The rate of proposals falls geometrically between these, as the backlog grows from its first sign to a stall. */
+  bytesPerSecondMax: 64 << 20,
+  bytesPerSecondMin: 256 << 10,
+  /** A writer that was idle may catch up by this much. */
+  burstMs: 100,
+  pauseMsMin: 2,
+  /** Below the time for which a transfer, split or merge waits for the writes of observers. */
+  pauseMsMax: 500,
+  /** A region may need its snapshot to regain a quorum, so a store that stays behind still takes one at this interval. */
+  snapshotGapMs: 10_000,
+} as const
+
+interface Ports<Peer> {
+  readonly clock: Clock
+  readonly config: Pick<StoreConfig, 'compactionBytesMax'>
+  later(delayMs: number, run: () => void): void
+  /** A pause has ended, and this peer has writes to propose. */
+  resume(peer: Peer): void
+}
+
+/**
+ * Slows a store's input while compaction is behind, so that RocksDB need not stall. Writes wait in their regions' queues instead of being
+ * rejected, because TiKV's clients back off for seconds after a `ServerIsBusy`.
+ */
+export class CompactionBacklog<Peer> {
+  readonly #ports: Ports<Peer>
+  #level = 0
+  /** When the bytes proposed so far are paid for, at the current rate. */
+  #paidAtMs = -Infinity
+  #isPausing = false
+  readonly #waiting = new Set<Peer>()
+  #snapshotAtMs = -Infinity
+  /** Totals since the start, for /metrics. */
+  pausedMs = 0
+  snapshotsDelayed = 0
+
+  constructor(ports: Ports<Peer>) { this.#ports = ports }
+
+  /** From 0, while compaction keeps up, to 1, where RocksDB stalls or writes are rejected. */
+  get level(): number { return this.#level }
+  /** Bulk input should wait. */
+  get isBehind(): boolean { return this.#level > 0 }
+
+  update({ level0Files = 0, pendingCompactionBytes }: Pick<EngineStats, 'level0Files' | 'pendingCompactionBytes'>): void {
+    const { level0FilesMin, level0FilesMax, pendingShareMin } = backlogLimits
+    const byFiles = (level0Files - level0FilesMin) / (level0FilesMax - level0FilesMin)
+    const byBytes = (pendingCompactionBytes / this.#ports.config.compactionBytesMax - pendingShareMin) / (1 - pendingShareMin)
+    this.#level = Math.min(1, Math.max(0, byFiles, byBytes))
+  }
+
+  /** Call it before proposing. @returns true if the peer must wait for `resume` */
+  delays(peer: Peer): boolean {
+    if (this.#isPausing) this.#waiting.add(peer)
+    return this.#isPausing
+  }
+
+  isWaiting(peer: Peer): boolean { return this.#isPausing && this.#waiting.has(peer) }
+
+  onProposed(bytes: number): void {
+    if (this.#level === 0) return
+    const { bytesPerSecondMax, bytesPerSecondMin, burstMs, pauseMsMax } = backlogLimits
+    const bytesPerSecond = bytesPerSecondMax * (bytesPerSecondMin / bytesPerSecondMax) ** this.#level
+    const nowMs = this.#ports.clock.monotonicMs()
+    this.#paidAtMs = Math.min(Math.max(this.#paidAtMs, nowMs - burstMs) + 1_000 * bytes / bytesPerSecond, nowMs + pauseMsMax)
+  }
+
+  /** A pause begins only between turns, so that every waiting region proposes after each pause. */
+  onTurnEnd(): void {
+    if (this.#level === 0 || this.#isPausing) return
+    const pauseMs = Math.floor(this.#paidAtMs - this.#ports.clock.monotonicMs())
+    if (pauseMs < backlogLimits.pauseMsMin) return
+    this.#isPausing = true
+    this.pausedMs += pauseMs
+    this.#ports.later(pauseMs, () => {
+      this.#isPausing = false
+      for (const peer of this.#waiting) this.#ports.resume(peer)
+      this.#waiting.clear()
+    })
+  }
+
+  /** Call it last, for a Raft snapshot that the store would otherwise accept. */
+  snapshotRefusal(): ServerError | undefined {
+    const nowMs = this.#ports.clock.monotonicMs()
+    if (this.isBehind && nowMs - this.#snapshotAtMs < backlogLimits.snapshotGapMs) {
+      this.snapshotsDelayed++
+      return { kind: 'ServerIsBusy', reason: 'compaction is behind', backoffMs: 1_000 }
+    }
+    this.#snapshotAtMs = nowMs
+    return undefined
+  }
+}
