@@ -967,7 +967,7 @@ interface SchedulingStatus {
     readonly schedulers: readonly SchedulerStatus[];
     readonly stores: readonly StoreStatus[];
 }
-interface SchedulingWish {
+interface SchedulingRequest {
     /** add, remove, pause, resume or limit */
     readonly action: string;
     /** Such as `balance-leader`, `evict-leader-4` or `scatter-range-orders`. pause and resume also accept `all`. */
@@ -1022,7 +1022,7 @@ interface Nothing {
 }
 interface ScheduleRequests {
     GetScheduling: Nothing;
-    ChangeScheduling: SchedulingWish;
+    ChangeScheduling: SchedulingRequest;
     /** An empty list means all regions. */
     GetOperators: {
         readonly regionIds: readonly RegionId[];
@@ -1533,7 +1533,7 @@ interface ReplicaReport {
     readonly isDamaged: boolean;
     readonly mergesInto: RegionId | 0;
 }
-interface UpkeepRequests {
+interface MaintenanceRequests {
     SurveyReplicas: {
         readonly afterRegionId: RegionId | 0;
     };
@@ -1562,7 +1562,7 @@ interface UpkeepRequests {
         readonly index: LogIndex;
     };
 }
-interface UpkeepResponses {
+interface MaintenanceResponses {
     SurveyReplicas: {
         readonly storeId: StoreId;
         readonly replicas: readonly ReplicaReport[];
@@ -1897,7 +1897,7 @@ interface StoreSurvey {
     readonly features: bigint;
 }
 /** The request of each RPC. Its response frame has the same request id and carries Result<Responses[N], ServerError>. */
-interface Requests extends TxnRequests, BulkRequests, MemberRequests, UpkeepRequests, ScheduleRequests, QueryRequests, SnapshotRequests {
+interface Requests extends TxnRequests, BulkRequests, MemberRequests, MaintenanceRequests, ScheduleRequests, QueryRequests, SnapshotRequests {
     RawGet: {
         readonly context: RequestContext;
         readonly key: Uint8Array;
@@ -2058,7 +2058,7 @@ interface RouteAnswer {
     readonly heardStoreId: StoreId | 0;
     readonly heardMsAgo: number;
 }
-interface Responses extends TxnResponses, BulkResponses, MemberResponses, UpkeepResponses, ScheduleResponses, QueryResponses, SnapshotResponses {
+interface Responses extends TxnResponses, BulkResponses, MemberResponses, MaintenanceResponses, ScheduleResponses, QueryResponses, SnapshotResponses {
     RawGet: Explainable & {
         readonly value: Uint8Array | undefined;
     };
@@ -2236,13 +2236,13 @@ interface RpcChannel {
 }
 
 /** The incarnation of a store process, and the earlier incarnations of its data directory that PD may have on record. */
-interface StoreBearer {
+interface StoreIncarnation {
     readonly incarnation: number;
     readonly previous: readonly number[];
     /** The last position in PD's history that the store has seen. */
     readonly position?: PdPosition | undefined;
 }
-interface GcBarrierWish {
+interface GcBarrierRequest {
     readonly owner: string;
     readonly ts: Ts;
     /** Whole milliseconds. */
@@ -2278,7 +2278,7 @@ interface PdClient {
     /** @returns the first of `count` consecutive new ids, which are unique across the cluster and across all kinds of id */
     allocIds(count: number): Promise<number>;
     /** @param force  tombstone a store even if that loses replicas; with state `up`, bring an offline store back */
-    putStore(store: StoreMeta, force?: boolean, bearer?: StoreBearer): Promise<void>;
+    putStore(store: StoreMeta, force?: boolean, instance?: StoreIncarnation): Promise<void>;
     getStores(): Promise<readonly StoreMeta[]>;
     /**
      * @param incarnation  the one that the store registered with
@@ -2304,7 +2304,7 @@ interface PdClient {
     /** Unfinished operators, then finished ones, newest first. @param regionIds  default: all regions */
     getOperators(regionIds?: readonly RegionId[]): Promise<readonly OperatorRecord[]>;
     getScheduling(): Promise<SchedulingStatus>;
-    changeScheduling(wish: Pick<SchedulingWish, 'action'> & Partial<SchedulingWish>): Promise<void>;
+    changeScheduling(request: Pick<SchedulingRequest, 'action'> & Partial<SchedulingRequest>): Promise<void>;
     /** Explains scheduling decisions. @param subject  `region`, `store` or `scheduler` @param name  its id or name */
     explain(subject: string, name: string): Promise<Explanation>;
     /**
@@ -2331,7 +2331,7 @@ interface PdClient {
      * Keeps the versions that reads at `ts` or later need, for `ttlMs` from now. To extend the barrier, set it again before it expires.
      * Each `owner` has one barrier. Rejects with PdRefusedError (`BelowSafePoint`) if GC may already have passed `ts`.
      */
-    setGcBarrier(barrier: GcBarrierWish): Promise<GcStatus>;
+    setGcBarrier(barrier: GcBarrierRequest): Promise<GcStatus>;
     dropGcBarrier(owner: string): Promise<GcStatus>;
     /**
      * Raises the GC safe point, for external collectors. PD resolves older locks first. The safe point never goes back, and never passes
