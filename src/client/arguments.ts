@@ -28,7 +28,7 @@ export type KeyRangeInput<K extends Bytes = Bytes> =
 export const timeoutMsMax = 2 ** 31 - 1
 
 /** Names a value's type for an error message: `an ArrayBuffer`, `a number`, `null`. */
-function told(input: unknown): string {
+function describe(input: unknown): string {
   if (input === null || input === undefined) return String(input)
   const name = typeof input === 'object' ? Object.prototype.toString.call(input).slice('[object '.length, -1) : typeof input
   return `${/^[AEIOUaeiou]/.test(name) ? 'an' : 'a'} ${name}`
@@ -62,7 +62,7 @@ export function toBytes(input: Bytes, what: string, slab?: ByteSlab): Uint8Array
 function notBytes(input: unknown, what: string): InvalidArgumentError {
   const hint = ArrayBuffer.isView(input) ? ': wrap its buffer, byteOffset and byteLength in a Uint8Array'
     : Object.prototype.toString.call(input).endsWith('ArrayBuffer]') ? ': wrap it in a Uint8Array' : ''
-  return new InvalidArgumentError(`${what} must be a string or a Uint8Array, not ${told(input)}${hint}`)
+  return new InvalidArgumentError(`${what} must be a string or a Uint8Array, not ${describe(input)}${hint}`)
 }
 
 function checkKeyInput(input: Bytes, what: string): void {
@@ -124,7 +124,7 @@ const rangeFields: ReadonlySet<string> = new Set(['start', 'end', 'prefix'])
 /** A misspelt bound must not be read as "unbounded", which could delete everything. */
 function checkRangeShape(range: KeyRangeInput): void {
   if (typeof range !== 'object' || range === null || Array.isArray(range) || ArrayBuffer.isView(range)) {
-    throw new InvalidArgumentError(`a range must be { start, end } or { prefix }, not ${told(range)}`)
+    throw new InvalidArgumentError(`a range must be { start, end } or { prefix }, not ${describe(range)}`)
   }
   const unknown = Object.keys(range).find(field => !rangeFields.has(field))
   if (unknown !== undefined) throw new InvalidArgumentError(`a range has no field ${unknown}: use start and end, or prefix`)
@@ -159,7 +159,7 @@ function prefixEndOf(start: Uint8Array, wholeEnd: Uint8Array): Uint8Array {
 
 /** Requires a real array, because a string also has a length and elements. */
 export function checkList(list: readonly unknown[], what: string): void {
-  if (!Array.isArray(list)) throw new InvalidArgumentError(`${what} must be an array, not ${told(list)}`)
+  if (!Array.isArray(list)) throw new InvalidArgumentError(`${what} must be an array, not ${describe(list)}`)
   // `map` would skip the holes of a sparse array.
   if (list.includes(undefined)) throw new InvalidArgumentError(`${what} contain undefined or a hole: remove it`)
 }
@@ -197,7 +197,9 @@ const readFroms: readonly unknown[] = [undefined, 'leader', 'follower', 'nearest
 
 /** @param labels  the client's location */
 export function toReadFrom(readFrom: ReadFrom | undefined, labels: Labels): ReadFrom | undefined {
-  if (!readFroms.includes(readFrom)) throw new InvalidArgumentError(`readFrom must be leader, follower or nearest, not ${told(readFrom)}`)
+  if (!readFroms.includes(readFrom)) {
+    throw new InvalidArgumentError(`readFrom must be leader, follower or nearest, not ${describe(readFrom)}`)
+  }
   if (readFrom === 'nearest' && Object.keys(labels).length === 0) {
     throw new InvalidArgumentError('readFrom nearest needs the client\'s labels: pass labels such as { zone: \'dc1\' } to connect()')
   }
@@ -208,18 +210,18 @@ export function toReadFrom(readFrom: ReadFrom | undefined, labels: Labels): Read
 export function toLabels(labels: Labels): Labels {
   const isObject = typeof labels === 'object' && (labels as unknown) !== null && !Array.isArray(labels)
   if (isObject && Object.values(labels).every(value => typeof value === 'string' && value !== '')) return { ...labels }
-  throw new InvalidArgumentError(`labels must be an object of non-empty strings, such as { zone: 'dc1' }, not ${told(labels)}`)
+  throw new InvalidArgumentError(`labels must be an object of non-empty strings, such as { zone: 'dc1' }, not ${describe(labels)}`)
 }
 
 export function checkSignal(signal: AbortSignal | undefined): void {
   if (signal === undefined || (typeof signal === 'object' && typeof (signal as AbortSignal | null)?.addEventListener === 'function')) return
-  throw new InvalidArgumentError(`signal must be an AbortSignal, not ${told(signal)}`)
+  throw new InvalidArgumentError(`signal must be an AbortSignal, not ${describe(signal)}`)
 }
 
 /** Without this check, options that are not an object would be silently ignored. */
 export function checkOptions(options: object | undefined): void {
   if (options === undefined || (typeof options === 'object' && (options as object | null) !== null)) return
-  throw new InvalidArgumentError(`options must be an object, not ${told(options)}`)
+  throw new InvalidArgumentError(`options must be an object, not ${describe(options)}`)
 }
 
 /** The overhead of a raw write's record (rawkv/records.ts). test/client/limits.test.ts checks it against a store. */

@@ -149,9 +149,9 @@ export class KarstClient {
   close(): void {
     if (this.#isClosed) return
     this.#isClosed = true
-    const farewell = this.#txn.close()
-    if (farewell === undefined) this.#leave()
-    else void farewell.then(() => { this.#leave() })
+    const cleanup = this.#txn.close()
+    if (cleanup === undefined) this.#leave()
+    else void cleanup.then(() => { this.#leave() })
   }
 
   #leave(): void {

@@ -75,8 +75,8 @@ function readInteger(from: KeyCursor): bigint | undefined {
 }
 
 function refuse(noun: string, value: unknown): never {
-  const told = typeof value === 'number' || typeof value === 'bigint' ? String(value) : typeof value
-  throw new InvalidArgumentError(`a key element must be ${noun}, not ${told}`)
+  const actual = typeof value === 'number' || typeof value === 'bigint' ? String(value) : typeof value
+  throw new InvalidArgumentError(`a key element must be ${noun}, not ${actual}`)
 }
 
 /** A string. Strings sort by code point. */

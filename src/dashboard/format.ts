@@ -40,8 +40,8 @@ export const stagesText = ({ waterfall }: SlowRow): string =>
 
 export function movingText({ state, progress, snapshots }: StoreRow): string {
   const left = progress !== undefined && progress.secondsLeft > 0 ? `${durationText(1_000 * progress.secondsLeft)} left` : ''
-  const life = progress === undefined ? state : `${state} ${progress.percent} %`
-  const parts = [life, left, snapshots > 0 ? plural(snapshots, 'snapshot') : '']
+  const stateText = progress === undefined ? state : `${state} ${progress.percent} %`
+  const parts = [stateText, left, snapshots > 0 ? plural(snapshots, 'snapshot') : '']
   return parts.filter(text => text !== '' && text !== 'serving').join(', ') || '–'
 }
 

@@ -84,7 +84,7 @@ export class MemEngine implements Engine {
   #unapplied = 0
   #hasExpiring = false
   /** Incremented by a crash or close, which cancels the deferred runs from before it. */
-  #life = 0
+  #incarnation = 0
   #closed = false
   #versions: MemVersions | undefined
   /** The snapshots that compactions must update. A compaction also removes the released ones. */
@@ -214,7 +214,7 @@ export class MemEngine implements Engine {
 
   /** Simulates a power failure: reverts to the flushed state, and drops all pending callbacks. The engine stays usable; see `reopen`. */
   crash(): void {
-    this.#life++
+    this.#incarnation++
     this.#changes++
     this.#submits = []
     this.#flushes = []
@@ -338,7 +338,7 @@ export class MemEngine implements Engine {
       const flushes = this.#flushes
       this.#submits = []
       this.#flushes = []
-      this.#life++
+      this.#incarnation++
       this.#closed = true
       this.#staged.clear()
       for (const { onDone } of [...submits, ...flushes]) onDone()
@@ -367,8 +367,8 @@ export class MemEngine implements Engine {
   }
 
   #later(defer: (run: () => void) => void, run: () => void): void {
-    const life = this.#life
-    defer(() => { if (this.#life === life) run() })
+    const incarnation = this.#incarnation
+    defer(() => { if (this.#incarnation === incarnation) run() })
   }
 
   #applyThrough(ordinal: number): void {

@@ -41,7 +41,7 @@ export class MemRaftLog implements RaftLog {
   #pending: Pending[] = []
   #sequence = 0
   #unsyncedBytes = 0
-  #life = 0
+  #incarnation = 0
   #failed = false
   #closed = false
 
@@ -63,11 +63,11 @@ export class MemRaftLog implements RaftLog {
     this.#pending.push({ sequence, ops, bytes: batch.bytes, onDurable })
     this.#unsyncedBytes += batch.bytes
     if (!sync) return
-    const life = this.#life
+    const incarnation = this.#incarnation
     const bytes = this.#unsyncedBytes
     this.#unsyncedBytes = 0
     this.#options.schedule(error => {
-      if (this.#life !== life || this.#failed) return
+      if (this.#incarnation !== incarnation || this.#failed) return
       if (error === undefined) this.#settle(sequence)
       else this.#fail(error)
     }, bytes)
@@ -82,7 +82,7 @@ export class MemRaftLog implements RaftLog {
    * @param found  replaces the disk's contents, whatever it had confirmed as durable
    */
   crash(keep = 0, found?: RegionIndex): void {
-    this.#life++
+    this.#incarnation++
     for (const pending of this.#pending.slice(0, keep)) this.#keep(pending)
     if (found !== undefined) this.#durable = found.clone()
     this.#visible = this.#durable.clone()
@@ -125,7 +125,7 @@ export class MemRaftLog implements RaftLog {
       this.#closed = true
       if (!this.#failed) this.#settle(this.#sequence)
       this.#visibleSpace = this.#visibleSpace.clone()
-      this.#life++
+      this.#incarnation++
     }
     return Promise.resolve()
   }
@@ -136,8 +136,8 @@ export class MemRaftLog implements RaftLog {
   }
 
   #settle(sequence: number): void {
-    const life = this.#life
-    while (this.#pending.length > 0 && this.#pending[0]!.sequence <= sequence && this.#life === life) {
+    const incarnation = this.#incarnation
+    while (this.#pending.length > 0 && this.#pending[0]!.sequence <= sequence && this.#incarnation === incarnation) {
       const pending = this.#pending.shift()!
       this.#keep(pending)
       pending.onDurable()

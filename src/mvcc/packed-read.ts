@@ -124,14 +124,14 @@ function encodeRead(read: GetRead | ScanRead): Uint8Array {
   return request
 }
 
-const nobody: ReadAt = { ts: tsMax, isolation: 'SI', resolvedLocks: [], committedLocks: [], isReplicaRead: false, needCommitTs: false }
+const latestRead: ReadAt = { ts: tsMax, isolation: 'SI', resolvedLocks: [], committedLocks: [], isReplicaRead: false, needCommitTs: false }
 
 // hot path: bench/micro/records
 function encodePrefetch(reads: readonly KeyRead[]): Uint8Array {
   let bodyBytes = 0
   for (const { engineKey } of reads) bodyBytes += readEntryBytes + engineKey.length
-  const request = newRequest(nobody, bodyBytes)
-  let at = writeHeader(request, nobody, { kind: kind.prefetch, flags: 0, bytesMax: 0, count: reads.length, keysMax: 0, sampleStep: 0 })
+  const request = newRequest(latestRead, bodyBytes)
+  let at = writeHeader(request, latestRead, { kind: kind.prefetch, flags: 0, bytesMax: 0, count: reads.length, keysMax: 0, sampleStep: 0 })
   for (const read of reads) at = writeReadEntry(request, at, read)
   return request
 }

@@ -38,8 +38,8 @@ export class FeatureSurvey {
     let common = this.#own & ~on
     if (common === 0n || !state.isBootstrapped || this.#registering > 0) return 0n
     for (const features of members) common &= features ?? 0n
-    for (const { storeId, state: life } of state.stores.values()) {
-      if (life !== 'tombstone') common &= this.#stores.get(storeId) ?? 0n
+    for (const { storeId, state: storeState } of state.stores.values()) {
+      if (storeState !== 'tombstone') common &= this.#stores.get(storeId) ?? 0n
     }
     if (!hasFeature(on | common, 'clusterFeatures')) return 0n
     this.#asked |= common

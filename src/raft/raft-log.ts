@@ -128,9 +128,9 @@ export class RaftLog {
 
   nextCommitted(allowUnstable: boolean): readonly Entry[] {
     if (!this.hasNextCommitted(allowUnstable)) return noEntries
-    const room = this.#applyingBytesMax - this.#applyingBytes
-    assert(room > 0, 'apply is paused but hands out entries')
-    const entries = this.slice(this.applying + 1, this.#appliableIndex(allowUnstable) + 1, room)
+    const bytesLeft = this.#applyingBytesMax - this.#applyingBytes
+    assert(bytesLeft > 0, 'apply is paused but hands out entries')
+    const entries = this.slice(this.applying + 1, this.#appliableIndex(allowUnstable) + 1, bytesLeft)
     assert(entries !== 'compacted', 'unapplied entries were compacted')
     return entries
   }
@@ -183,10 +183,10 @@ export class RaftLog {
     if (stable === 'compacted') return 'compacted'
     assert(stable !== 'unavailable', 'storage has lost entries')
     if (high <= offset || stable.length < cut - low) return stable
-    const room = bytesMax - entriesBytes(stable)
-    if (room <= 0) return stable
-    const rest = this.unstable.slice(offset, high, room)
-    if (rest.length === 1 && entryBytes(rest[0]!) > room) return stable
+    const bytesLeft = bytesMax - entriesBytes(stable)
+    if (bytesLeft <= 0) return stable
+    const rest = this.unstable.slice(offset, high, bytesLeft)
+    if (rest.length === 1 && entryBytes(rest[0]!) > bytesLeft) return stable
     return stable.concat(rest)
   }
 }

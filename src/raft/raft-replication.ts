@@ -79,10 +79,10 @@ export function broadcastHeartbeat(raft: Raft): void {
     if (progress.id === raft.id) continue
     // Never send a commit index above the follower's match index: its log may differ there.
     const commit = Math.min(progress.match, raft.log.committed)
-    const beat = draft(MessageType.Heartbeat, raft.id, progress.id, raft.term)
-    beat.commit = asIndex(commit)
-    beat.context = context
-    raft.post(beat)
+    const heartbeat = draft(MessageType.Heartbeat, raft.id, progress.id, raft.term)
+    heartbeat.commit = asIndex(commit)
+    heartbeat.context = context
+    raft.post(heartbeat)
     progress.sentCommit = commit
   }
 }

@@ -74,8 +74,8 @@ export class Pipe {
     const segmentBytes = Math.floor(Math.min(segmentBytesMax, Math.max(packetBytes, this.#bytesPerMs * segmentMs)))
     // The iteration also visits a sender that is added again.
     for (const sender of this.#waiting) {
-      const roomAt = this.#emptyAt - this.#queueMs
-      if (roomAt > now) return this.#fillAt(roomAt)
+      const spaceAt = this.#emptyAt - this.#queueMs
+      if (spaceAt > now) return this.#fillAt(spaceAt)
       this.#waiting.delete(sender)
       const bytes = sender.nextBytes(segmentBytes)
       if (bytes === undefined) continue

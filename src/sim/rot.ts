@@ -19,7 +19,7 @@ interface Block {
   readonly rows: ReadonlyMap<string, Uint8Array>
   /** True once a read or a compaction has hit the block. */
   isFound: boolean
-  isTold: boolean
+  isReported: boolean
 }
 
 /** The corrupt blocks of an engine. Only user rows are corrupted, not the store's own records. */
@@ -43,13 +43,13 @@ export class Rot {
     const file = `${++this.#count}.sst`
     this.#blocks.push({
       damage: { cf, file, smallest: hit[0]![0], largest: hit[hit.length - 1]![0], reason: 'block checksum mismatch (simulated)' },
-      rows: new Map(hit.map(([key, value]) => [toHex(key), value])), isFound: random.chance(0.4), isTold: false,
+      rows: new Map(hit.map(([key, value]) => [toHex(key), value])), isFound: random.chance(0.4), isReported: false,
     })
     return `${hit.length} rows of family ${cf} from ${toHex(hit[0]![0]).slice(0, 24)}`
   }
 
   /** A new process does not know what damage an earlier one found. */
-  forget(): void { for (const block of this.#blocks) block.isFound = block.isTold = false }
+  forget(): void { for (const block of this.#blocks) block.isFound = block.isReported = false }
 
   /** Removes the damage that has not been found. */
   heal(): void { this.#blocks = this.#blocks.filter(block => block.isFound) }
@@ -75,8 +75,8 @@ export class Rot {
   }
 
   readonly damages = (): readonly EngineDamage[] => {
-    const news = this.#blocks.filter(block => block.isFound && !block.isTold)
-    for (const block of news) block.isTold = true
+    const news = this.#blocks.filter(block => block.isFound && !block.isReported)
+    for (const block of news) block.isReported = true
     return news.map(block => block.damage)
   }
 

@@ -72,7 +72,7 @@ export class SimDisk {
   isLogDamaged = false
   availableBytes = ampleBytes
   /** The free space that was last reported to the store, and when that value was first reported. */
-  told: { readonly bytes: number; readonly since: number } | undefined
+  reportedSpace: { readonly bytes: number; readonly since: number } | undefined
   /** The engine's corrupt blocks; undefined until the engine is opened. */
   rot: Rot | undefined
   observer: LogObserver | undefined
@@ -137,7 +137,7 @@ export class SimDisk {
   /** Answers the store's query for disk space. */
   space(now: number): { readonly capacityBytes: number; readonly availableBytes: number } {
     const { availableBytes: bytes } = this
-    if (this.told?.bytes !== bytes) this.told = { bytes, since: now }
+    if (this.reportedSpace?.bytes !== bytes) this.reportedSpace = { bytes, since: now }
     return { capacityBytes, availableBytes: bytes }
   }
 
@@ -268,7 +268,7 @@ export class SimDisk {
     this.syncFailedAt = undefined
     this.failNextSync = false
     this.stalledUntil = this.#engineFullUntil
-    this.told = undefined
+    this.reportedSpace = undefined
     this.#lastSyncAt = 0
     this.#memLog.crash(kept, this.#durable)
     this.#engine?.crash()

@@ -158,10 +158,10 @@ export class SimEnv implements Env {
   #deferred: (() => void)[] = []
   readonly #endings: (() => void)[] = []
 
-  constructor(readonly node: SimNode, readonly life: number) {
+  constructor(readonly node: SimNode, readonly incarnation: number) {
     this.name = node.name
     this.clock = node.clock
-    this.random = node.random.fork(`life-${life}`)
+    this.random = node.random.fork(`life-${incarnation}`)
     this.network = node.world.networkOf(this)
   }
 

@@ -100,7 +100,7 @@ export function storeStats(
 
 export function peerInfo(peer: Peer, log: RaftLog): PeerInfo {
   const { node, state } = peer
-  const nobody: Region = {
+  const emptyRegion: Region = {
     regionId: peer.regionId, startKey: emptyBytes, endKey: emptyBytes, epoch: { confVer: 0, version: 0 }, peers: [],
   }
   const known = log.region(peer.regionId)
@@ -108,7 +108,7 @@ export function peerInfo(peer: Peer, log: RaftLog): PeerInfo {
   const stored = peer.isTaken ? known : undefined
   const committed = Math.max(node.committed, stored?.hardState?.commit ?? 0)
   return {
-    region: peer.region ?? nobody, peerId: peer.peerId, role: node.role, leaderId: node.lead, term: node.term,
+    region: peer.region ?? emptyRegion, peerId: peer.peerId, role: node.role, leaderId: node.lead, term: node.term,
     committed, applied: state?.visibleIndex ?? 0, firstIndex: (known?.truncatedIndex ?? 0) + 1,
     lastIndex: Math.max(node.lastIndex, stored?.lastIndex ?? 0), leaseValid: peer.canReadLocally(),
   }

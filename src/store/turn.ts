@@ -249,7 +249,7 @@ export class Turn {
    * Writes a new replica's initial log records.
    * @returns a function to call with the new peer. Its responses then wait for this write, because a crash may undo its split.
    */
-  bear(batch: LogBatch): (peer: Peer) => void {
+  createRegion(batch: LogBatch): (peer: Peer) => void {
     const shared = this.#shared
     const after: Responses[] = []
     shared.syncLatency.begin()

@@ -21,9 +21,9 @@ export interface JoinerParts {
 
 const frameKindAt = 3
 /** The initial buffer for an incomplete frame, whatever size its header claims: one message. */
-const roomBytesMin: number = transportLimits.pieceBytesMax
+const capacityBytesMin: number = transportLimits.pieceBytesMax
 /** The buffer then grows to this multiple of the bytes received, so a value of a few messages is copied only once. */
-const roomPerByte = 4
+const capacityPerByte = 4
 
 /**
  * Reassembles a connection's stream of frames from its messages. The complete frames of a message are copied once and delivered
@@ -38,7 +38,7 @@ export class FrameJoiner {
   readonly #sink: FrameSink
   readonly #reader = new FrameReader()
   /** The incomplete frame: the first #length bytes have arrived, and it is parsed again at #dueBytes. */
-  #room = emptyBytes
+  #buffer = emptyBytes
   #length = 0
   #dueBytes = 0
   #isCounted = false
@@ -71,9 +71,9 @@ export class FrameJoiner {
   }
 
   clear(): void {
-    if (this.#isCounted) this.#all.end(this.#owner, this.#room.length)
+    if (this.#isCounted) this.#all.end(this.#owner, this.#buffer.length)
     this.#isCounted = false
-    this.#room = emptyBytes
+    this.#buffer = emptyBytes
     this.#length = this.#dueBytes = 0
   }
 
@@ -99,7 +99,7 @@ export class FrameJoiner {
       this.#append(part)
       at += part.length
       if (this.#length < this.#dueBytes) break
-      const frame = this.#room.subarray(0, this.#length)
+      const frame = this.#buffer.subarray(0, this.#length)
       const missingBytes = this.#missingBytes(frame)
       this.#dueBytes += missingBytes
       if (missingBytes > 0) continue
@@ -112,17 +112,17 @@ export class FrameJoiner {
 
   #append(part: Uint8Array): void {
     const length = this.#length + part.length
-    if (length > this.#room.length) this.#grow(length)
-    this.#room.set(part, this.#length)
+    if (length > this.#buffer.length) this.#grow(length)
+    this.#buffer.set(part, this.#length)
     this.#length = length
   }
 
   #grow(length: number): void {
-    const enough = this.#isCounted ? Math.max(roomBytesMin, roomPerByte * length) : this.#dueBytes
-    const room = new Uint8Array(Math.min(enough, this.#dueBytes))
-    room.set(this.#room.subarray(0, this.#length))
-    if (this.#isCounted) this.#all.change(room.length - this.#room.length)
-    this.#room = room
+    const enough = this.#isCounted ? Math.max(capacityBytesMin, capacityPerByte * length) : this.#dueBytes
+    const buffer = new Uint8Array(Math.min(enough, this.#dueBytes))
+    buffer.set(this.#buffer.subarray(0, this.#length))
+    if (this.#isCounted) this.#all.change(buffer.length - this.#buffer.length)
+    this.#buffer = buffer
   }
 
   /** @returns 0 if the frame is complete or invalid */

@@ -51,7 +51,7 @@ export class Relays {
     await this.#ports.listen(address, caller => {
       const callee = this.#ports.dial(target)
       const passage: Passage = { to: address, from: undefined }
-      hearGreeting(caller, nodeId => { passage.from = nodeId })
+      readHello(caller, nodeId => { passage.from = nodeId })
       this.#carry(caller, callee, passage)
       this.#carry(callee, caller, passage)
     })
@@ -114,18 +114,18 @@ export class Relays {
 const write = (socket: Socket, bytes: Buffer): Promise<void> => new Promise(resolve => socket.write(bytes, () => { resolve() }))
 
 /** Reads the caller's id from its first WebSocket message, a Hello. karst masks with zeroes (transport/sockets/ws-message.ts). */
-function hearGreeting(caller: Socket, onNode: (nodeId: number) => void): void {
+function readHello(caller: Socket, onNode: (nodeId: number) => void): void {
   let heard = Buffer.alloc(0)
-  const hear = (bytes: Buffer): void => {
+  const onData = (bytes: Buffer): void => {
     heard = Buffer.concat([heard, bytes])
-    if (heard.length > greetingBytesMax) caller.off('data', hear)
+    if (heard.length > greetingBytesMax) caller.off('data', onData)
     const message = heard.subarray(heard.indexOf('\r\n\r\n') + 4)
     const frame = new FrameReader()
     frame.reset(message.subarray(((message[1] ?? 0) & 0x7f) < 126 ? 6 : 8))
     if (frame.next() !== 'frame') return
-    caller.off('data', hear)
+    caller.off('data', onData)
     const hello = new FrameDecoder().decodeHello(frame)
     if (hello.ok && hello.value.role !== 'client') onNode(hello.value.nodeId)
   }
-  caller.on('data', hear)
+  caller.on('data', onData)
 }

@@ -106,11 +106,11 @@ export class WatchCheck {
     await pd.dropGcBarrier(owner)
     if (troubles.length > 0) return troubles
     const textsOf = ({ changes }: Collected): string[] => changes.filter(({ commitTs }) => commitTs > from && commitTs <= endTs).map(textOf)
-    const [told, stored] = [textsOf(this.#live), textsOf(later)]
-    const at = told.findIndex((text, index) => text !== stored[index])
-    const first = at < 0 ? told.length : at
-    if (at >= 0 || told.length !== stored.length) {
-      return [`a watch received ${told[first] ?? 'nothing'} where ${stored[first] ?? 'nothing'} is stored, after ${first} versions`]
+    const [delivered, stored] = [textsOf(this.#live), textsOf(later)]
+    const at = delivered.findIndex((text, index) => text !== stored[index])
+    const first = at < 0 ? delivered.length : at
+    if (at >= 0 || delivered.length !== stored.length) {
+      return [`a watch received ${delivered[first] ?? 'nothing'} where ${stored[first] ?? 'nothing'} is stored, after ${first} versions`]
     }
     return await this.#compareState(endTs)
   }

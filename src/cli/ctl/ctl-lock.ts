@@ -54,8 +54,8 @@ class LockView {
   #text(key: Uint8Array): string { return showKey(this.codec.toLogical(key)) }
 
   lockRow({ key, lockType, lockVersion, lockTtl, primaryLock }: LockInfo): unknown[] {
-    const [began, lives] = [ago(this.#ageMs(lockVersion)), seconds(Number(lockTtl))]
-    return [this.#text(key), lockType, lockVersion, began, lives, this.#text(primaryLock)]
+    const [began, ttl] = [ago(this.#ageMs(lockVersion)), seconds(Number(lockTtl))]
+    return [this.#text(key), lockType, lockVersion, began, ttl, this.#text(primaryLock)]
   }
 
   lockJson({ key, lockType, lockVersion, lockTtl, primaryLock }: LockInfo): object {

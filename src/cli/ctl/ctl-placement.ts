@@ -83,9 +83,9 @@ export function addStoreLabels(store: Command): void {
       await onCluster(command, async ({ pd }, options) => {
         await pd.setStoreLabels(storeId(id), labels)
         const known = (await pd.getStores()).find(one => one.storeId === id)?.labels ?? {}
-        const told = Object.entries(known).map(([name, value]) => `${name}=${value}`).join(', ')
+        const labelsText = Object.entries(known).map(([name, value]) => `${name}=${value}`).join(', ')
         if (options.json) printJson({ ok: true, id, labels: known })
-        else printLine(`store ${id}: ${told === '' ? 'no labels' : told}`)
+        else printLine(`store ${id}: ${labelsText === '' ? 'no labels' : labelsText}`)
       })
     })
 }

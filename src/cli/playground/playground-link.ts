@@ -10,7 +10,7 @@ import { usageError } from '../output.js'
 interface Question { readonly id: number; readonly action?: Action | undefined }
 type Answer = { readonly id: number } & ({ readonly state: PlaygroundState } | { readonly refusal: string })
 
-export function tell(child: ChildProcess, message: Answer | InnerFault): void {
+export function sendToChild(child: ChildProcess, message: Answer | InnerFault): void {
   child.send(message, error => { ignore(error, 'a node that is gone needs no message') })
 }
 
@@ -18,9 +18,9 @@ export function answerQuestions(child: ChildProcess, playground: Playground): vo
   child.on('message', async ({ id, action }: Question) => {
     try {
       if (action !== undefined) await playground.act(action)
-      tell(child, { id, state: await playground.state() })
+      sendToChild(child, { id, state: await playground.state() })
     } catch (error) {
-      tell(child, { id, refusal: (error as Error).message })
+      sendToChild(child, { id, refusal: (error as Error).message })
     }
   })
 }

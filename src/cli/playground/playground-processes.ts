@@ -12,7 +12,7 @@ import { threeZones } from '../../verify/zones/three-zones.js'
 import type { ZoneNetwork } from '../../verify/zones/zone-network.js'
 import { CommandError } from '../output.js'
 import type { FaultyStore } from './playground-control.js'
-import { answerQuestions, tell } from './playground-link.js'
+import { answerQuestions, sendToChild } from './playground-link.js'
 
 /** Whether a `key=value` setting belongs to PD rather than to the stores. */
 export const isOfPd = (text: string): boolean => /^(schedule\.|replication\.|gc\.life-time=)/.test(text)
@@ -115,7 +115,7 @@ export class Child {
   /** Injects a fault into a store, or heals it. */
   readonly suffer: FaultyStore['suffer'] = fault => {
     this.#resume()
-    if (fault !== 'pause') return tell(this.#process, fault)
+    if (fault !== 'pause') return sendToChild(this.#process, fault)
     // A helper shell sends SIGCONT when its input closes, so no stopped process remains however the playground dies.
     const script = 'kill -STOP "$0"; read -r _; kill -CONT "$0"'
     this.#pauser = spawn('/bin/sh', ['-c', script, String(this.pid)], { stdio: ['pipe', 'ignore', 'ignore'], detached: true })

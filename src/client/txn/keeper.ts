@@ -31,7 +31,7 @@ export const committing: LockUser = {
 }
 
 const lookMs = 500
-const beatMsMax = 5_000
+const heartbeatMsMax = 5_000
 
 /** A lock's TTL counts from the start timestamp, so the time since then is added. */
 export const ttlFrom = (startedAtMs: number, nowMs: number, ttlMs: number): bigint => BigInt(Math.ceil(nowMs - startedAtMs + ttlMs))
@@ -59,21 +59,21 @@ export class Keeper {
   readonly #look = (): void => {
     this.#timer = undefined
     const { nowMs } = this.#calls
-    for (const [txn, beatAtMs] of this.#kept) {
+    for (const [txn, heartbeatAtMs] of this.#kept) {
       const { user } = txn
       const idleSinceMs = user.idleSinceMs()
       if (idleSinceMs !== undefined && nowMs - idleSinceMs >= user.idleMsMax) {
         this.#kept.delete(txn)
         user.onForgotten()
-      } else if (nowMs - beatAtMs >= Math.min(beatMsMax, txn.ttlMs / 3)) {
+      } else if (nowMs - heartbeatAtMs >= Math.min(heartbeatMsMax, txn.ttlMs / 3)) {
         this.#kept.set(txn, nowMs)
-        this.#beat(txn).catch((error: unknown) => { ignore(error, 'the next beat comes soon') })
+        this.#heartbeat(txn).catch((error: unknown) => { ignore(error, 'the next beat comes soon') })
       }
     }
     if (this.#kept.size > 0) this.#timer = this.#calls.env.setTimer(lookMs, this.#look)
   }
 
-  async #beat(txn: LockHolder): Promise<void> {
+  async #heartbeat(txn: LockHolder): Promise<void> {
     const { startTs, primary, ttlMs, startedAtMs } = txn
     const adviseLockTtl = ttlFrom(startedAtMs, this.#calls.nowMs, ttlMs)
     const { errors } = await this.#calls.ask('KvTxnHeartBeat', primary, context =>

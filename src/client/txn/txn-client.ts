@@ -31,7 +31,7 @@ export type { TransactOptions } from './txn-options.js'
 export type TxnFate = { readonly isCommitted: true; readonly commitTs: bigint } | { readonly isCommitted: false }
 
 /** How long `close` waits for running commits and rollbacks. */
-const farewellMs = 1_000
+const closeTimeoutMs = 1_000
 
 /** Creates a client's transactions, snapshots and watches, and holds what they share. */
 export class TxnClient {
@@ -102,7 +102,7 @@ export class TxnClient {
     background.interrupt()
     if (background.isIdle) return undefined
     return new Promise(resolve => {
-      const timer = this.#env.setTimer(farewellMs, resolve)
+      const timer = this.#env.setTimer(closeTimeoutMs, resolve)
       void background.drained().then(() => {
         timer.cancel()
         resolve()

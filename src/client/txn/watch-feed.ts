@@ -78,7 +78,7 @@ export class WatchFeed {
   #clearing: AbortController | undefined
   /** In key order. */
   #stretches: Stretch[]
-  #told: Ts
+  #deliveredTs: Ts
   #failure: Error | undefined
   #isClosed = false
   #wake: (() => void) | undefined
@@ -87,7 +87,7 @@ export class WatchFeed {
   constructor(calls: TxnCalls, blockers: WatchBlockers, range: { readonly start: Uint8Array; readonly end: Uint8Array }, cursor: Cursor) {
     this.#calls = calls
     this.#blockers = blockers
-    this.#told = tsZero
+    this.#deliveredTs = tsZero
     this.#stretches = [newStretch(engineKeyOf(range.start), engineKeyOf(range.end), cursor)]
   }
 
@@ -96,8 +96,8 @@ export class WatchFeed {
     for (;;) {
       if (this.#isClosed) throw new ClosedError()
       const batch = this.#take()
-      if (batch.changes.length > 0 || batch.resolvedTs > this.#told) {
-        this.#told = batch.resolvedTs
+      if (batch.changes.length > 0 || batch.resolvedTs > this.#deliveredTs) {
+        this.#deliveredTs = batch.resolvedTs
         return batch
       }
       if (this.#failure !== undefined) throw this.#failure

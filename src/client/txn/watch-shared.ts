@@ -15,11 +15,11 @@ const bytesOf = ({ changes }: Batch): number =>
 export class SharedFeed {
   readonly #listeners = new Set<Listener>()
   /** The latest timestamp delivered. */
-  #toldTs: Ts
+  #deliveredTs: Ts
   #isOver = false
 
   constructor(readonly feed: WatchFeed, from: Ts, readonly onOver: () => void) {
-    this.#toldTs = from
+    this.#deliveredTs = from
     void this.#run()
   }
 
@@ -32,7 +32,7 @@ export class SharedFeed {
 
   /** @returns undefined: changes after `from` may have been delivered already */
   join(from: Ts): Listener | undefined {
-    if (from < this.#toldTs) return undefined
+    if (from < this.#deliveredTs) return undefined
     const listener = new Listener(from, () => {
       this.#listeners.delete(listener)
       if (this.#listeners.size === 0) this.#end()
@@ -45,9 +45,9 @@ export class SharedFeed {
     try {
       for (;;) {
         const batch = await this.feed.next()
-        this.#toldTs = laterTs(batch.resolvedTs, (batch.changes.at(-1)?.commitTs ?? tsZero) as Ts)
+        this.#deliveredTs = laterTs(batch.resolvedTs, (batch.changes.at(-1)?.commitTs ?? tsZero) as Ts)
         const heard = { batch, bytes: bytesOf(batch) }
-        for (const listener of this.#listeners) listener.hear(heard)
+        for (const listener of this.#listeners) listener.onPoll(heard)
       }
     } catch (error) {
       this.#end()
@@ -72,7 +72,7 @@ export class Listener {
 
   constructor(readonly from: Ts, readonly leave: () => void) {}
 
-  hear(heard: Heard): void {
+  onPoll(heard: Heard): void {
     if (this.#bytes + heard.bytes > waitingBytesMax && this.#waiting.length > 0) {
       this.#isBehind = true
       this.leave()

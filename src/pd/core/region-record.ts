@@ -5,7 +5,7 @@ import { keyBytes, keyText } from './key-text.js'
 
 const roles: readonly PeerRole[] = ['voter', 'learner', 'incomingVoter', 'demotingVoter']
 const idsPerPeer = 3
-const nobody: readonly PeerId[] = []
+const noPeers: readonly PeerId[] = []
 const nothingDown: readonly DownPeer[] = []
 
 export interface DownPeer {
@@ -36,21 +36,21 @@ export class RegionRecord {
     readonly heardAtMs: number,
   ) {}
 
-  static fromHeartbeat(beat: RegionBeat, nowMs = 0): RegionRecord {
-    const { region } = beat
-    const down = beat.downPeers.length === 0 ? nothingDown
-      : beat.downPeers.map(entry => ({ peerId: entry.peer.peerId, downSeconds: entry.downSeconds }))
-    const pending = beat.pendingPeers.length === 0 ? nobody : beat.pendingPeers.map(peer => peer.peerId)
+  static fromHeartbeat(heartbeat: RegionBeat, nowMs = 0): RegionRecord {
+    const { region } = heartbeat
+    const down = heartbeat.downPeers.length === 0 ? nothingDown
+      : heartbeat.downPeers.map(entry => ({ peerId: entry.peer.peerId, downSeconds: entry.downSeconds }))
+    const pending = heartbeat.pendingPeers.length === 0 ? noPeers : heartbeat.pendingPeers.map(peer => peer.peerId)
     return new RegionRecord(region.regionId, keyText(region.startKey), keyText(region.endKey), region.epoch.confVer,
-      region.epoch.version, packPeers(region), beat.leader.peerId, beat.term,
-      Math.round(beat.approximateBytes), Math.round(beat.approximateKeys), pending, down, beat.pendingProgress,
+      region.epoch.version, packPeers(region), heartbeat.leader.peerId, heartbeat.term,
+      Math.round(heartbeat.approximateBytes), Math.round(heartbeat.approximateKeys), pending, down, heartbeat.pendingProgress,
       Math.round(nowMs))
   }
 
   /** The record of a region whose leader has not reported yet. */
   static fromRegion(region: Region, leaderId: PeerId, nowMs = 0): RegionRecord {
     return new RegionRecord(region.regionId, keyText(region.startKey), keyText(region.endKey), region.epoch.confVer,
-      region.epoch.version, packPeers(region), leaderId, 0, 0, 0, nobody, nothingDown, 0, Math.round(nowMs))
+      region.epoch.version, packPeers(region), leaderId, 0, 0, 0, noPeers, nothingDown, 0, Math.round(nowMs))
   }
 
   /** A copy with a new report time, for when a store's digest has confirmed the record. */

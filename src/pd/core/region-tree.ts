@@ -41,7 +41,7 @@ export class RegionTree {
   get size(): number { return this.#byId.size }
 
   /** Applies a leader's heartbeat. `stale`: the tree has a newer epoch, or the same epoch with a higher Raft term. */
-  putHeartbeat(beat: RegionBeat, nowMs = 0): PutResult { return this.putRecord(RegionRecord.fromHeartbeat(beat, nowMs)) }
+  putHeartbeat(heartbeat: RegionBeat, nowMs = 0): PutResult { return this.putRecord(RegionRecord.fromHeartbeat(heartbeat, nowMs)) }
 
   putRecord(record: RegionRecord): PutResult {
     const known = this.#byId.get(record.regionId)

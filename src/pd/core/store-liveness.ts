@@ -80,9 +80,9 @@ export class StoreLiveness {
 
   /** The smallest split sizes among the stores; Infinity if no store has reported one. */
   splitSizes(): { readonly bytes: number; readonly keys: number } {
-    const told = [...this.#heard.values()].map(({ stats }) => stats)
+    const reports = [...this.#heard.values()].map(({ stats }) => stats)
     const least = (sizes: readonly number[]): number => Math.min(...sizes.filter(size => size > 0))
-    return { bytes: least(told.map(one => one.regionSplitBytes)), keys: least(told.map(one => one.regionSplitKeys)) }
+    return { bytes: least(reports.map(one => one.regionSplitBytes)), keys: least(reports.map(one => one.regionSplitKeys)) }
   }
 
   /** The stores whose last heartbeat reported a full disk, and those that are full or nearly so. */

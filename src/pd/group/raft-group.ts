@@ -222,8 +222,8 @@ export class RaftGroup {
   }
 
   /** Campaigns one tick after the vote guard expires, plus fewer than `dice` random ticks, unless a leader is heard from first. */
-  #campaignSoon(dice: number): void {
-    this.#driver.hurry((this.#node.guardTicksLeft > 0 ? 1 : 0) + this.#env.random.below(dice), 1)
+  #campaignSoon(jitterTicks: number): void {
+    this.#driver.hurry((this.#node.guardTicksLeft > 0 ? 1 : 0) + this.#env.random.below(jitterTicks), 1)
   }
 
   /** Retries a pre-vote early. It may have arrived one tick before the others' vote guards expired, and a retry disrupts nothing. */

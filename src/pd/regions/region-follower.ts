@@ -47,7 +47,7 @@ export class RegionFollower {
       this.#dueMs = nowMs + pauseMs
       if (!answer.answered || !answer.result.ok || this.#tree === undefined) return
       const { term, sequence, copyFrom, behind, beats } = answer.result.value
-      for (const beat of beats) this.#tree.putHeartbeat(beat, nowMs)
+      for (const heartbeat of beats) this.#tree.putHeartbeat(heartbeat, nowMs)
       this.#position = { term, sequence, copyFrom: copyFrom && copyBytes(copyFrom) }
       if (behind > 0 || copyFrom !== undefined) this.#dueMs = nowMs
       else this.#wholeAtMs = nowMs

@@ -46,7 +46,7 @@ export class SilentRegions {
 
   /** @param but  regions whose operators are already in the response */
   operatorsFor(store: StoreId, but: readonly RegionBeat[]): readonly Operator[] {
-    const answered = new Set<RegionId>(but.map(beat => beat.region.regionId))
+    const answered = new Set<RegionId>(but.map(heartbeat => heartbeat.region.regionId))
     const views = new Lazy(() => this.#scheduler.storeViews())
     const operators: Operator[] = []
     for (const { operator: { regionId } } of this.#scheduler.operators.all()) {

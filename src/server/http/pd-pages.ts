@@ -23,16 +23,16 @@ export interface PdPageSource extends ApiHost {
   readonly sockets: SocketLibraryStatus
 }
 
-export function pdPages(face: PdPageSource, metrics: NodeMetrics): StatusPages {
-  metrics.add(() => pdMetrics(face.node))
+export function pdPages(source: PdPageSource, metrics: NodeMetrics): StatusPages {
+  metrics.add(() => pdMetrics(source.node))
   let api: Promise<PdApi> | undefined
-  const loadApi = (): Promise<PdApi> => api ??= import('./pd-api/api.js').then(({ PdApi }) => new PdApi(face))
+  const loadApi = (): Promise<PdApi> => api ??= import('./pd-api/api.js').then(({ PdApi }) => new PdApi(source))
   return {
     metrics,
-    status: () => pdStatus(face),
-    ready: () => pdReady(face),
-    live: () => [{ name: 'state', ok: face.state !== 'stopping', detail: face.state }],
-    config: () => withSections(face.config()),
+    status: () => pdStatus(source),
+    ready: () => pdReady(source),
+    live: () => [{ name: 'state', ok: source.state !== 'stopping', detail: source.state }],
+    config: () => withSections(source.config()),
     page: async request => {
       const path = request.path === '/config' ? '/pd/api/v1/config' : request.path
       return path.startsWith('/pd/') ? await (await loadApi()).answer({ ...request, path }) : undefined
@@ -40,13 +40,13 @@ export function pdPages(face: PdPageSource, metrics: NodeMetrics): StatusPages {
   }
 }
 
-function pdStatus(face: PdPageSource): Record<string, unknown> {
-  const { env, node } = face
+function pdStatus(source: PdPageSource): Record<string, unknown> {
+  const { env, node } = source
   return {
-    role: 'pd', name: face.name, version: karstVersion(), pid: process.pid, state: face.state, clusterId: node.clusterId,
-    addresses: face.clientAddresses, startedAt: new Date(face.startedAtWallMs).toISOString(),
-    uptimeSeconds: Math.round((env.clock.monotonicMs() - face.startedAtMs) / 1000), pd: viewStatus(node), cluster: viewCluster(node),
-    sockets: face.sockets,
+    role: 'pd', name: source.name, version: karstVersion(), pid: process.pid, state: source.state, clusterId: node.clusterId,
+    addresses: source.clientAddresses, startedAt: new Date(source.startedAtWallMs).toISOString(),
+    uptimeSeconds: Math.round((env.clock.monotonicMs() - source.startedAtMs) / 1000), pd: viewStatus(node), cluster: viewCluster(node),
+    sockets: source.sockets,
   }
 }
 

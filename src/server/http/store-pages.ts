@@ -42,24 +42,24 @@ const heartbeatsMissedMax = 4
 const cacheKey = 'storage.block-cache.capacity'
 const regionsShownMax = 1_000
 
-export function storePages(face: StorePageSource, metrics: NodeMetrics, standardView = (): KeyView => '1'): StatusPages {
+export function storePages(source: StorePageSource, metrics: NodeMetrics, standardView = (): KeyView => '1'): StatusPages {
   return {
     metrics,
-    status: () => storeStatus(face),
-    ready: () => storeReady(face),
-    live: () => [{ name: 'state', ok: face.state !== 'stopping', detail: face.state }],
+    status: () => storeStatus(source),
+    ready: () => storeReady(source),
+    live: () => [{ name: 'state', ok: source.state !== 'stopping', detail: source.state }],
     config: headers => {
       const isTidb = isClusterConfigQuery(headers)
-      const flat = Object.fromEntries(Object.entries(face.config?.all() ?? {}).filter(([key]) => !(isTidb && perNodeKeys.has(key))))
+      const flat = Object.fromEntries(Object.entries(source.config?.all() ?? {}).filter(([key]) => !(isTidb && perNodeKeys.has(key))))
       // TiKV's clients read the nested keys to choose their API version, and they use the standard port. TiDB merges both shapes.
       const view = standardView()
       // TiDB parses neither an automatic size nor the unit B.
-      const cache = face.config && { [cacheKey]: `${Math.round(cacheBytesOf(face.config.values.number(cacheKey)) / 2 ** 20)}MiB` }
+      const cache = source.config && { [cacheKey]: `${Math.round(cacheBytesOf(source.config.values.number(cacheKey)) / 2 ** 20)}MiB` }
       const page = withSections({ ...flat, ...cache, 'storage.api-version': view === '2' ? 2 : 1, 'storage.enable-ttl': view !== '1' })
       return isTidb ? page : { ...page, ...flat }
     },
-    page: request => request.method === 'GET' ? storePage(face, request.path, request.query)
-      : request.path === '/config' ? setConfig(face, request) : undefined,
+    page: request => request.method === 'GET' ? storePage(source, request.path, request.query)
+      : request.path === '/config' ? setConfig(source, request) : undefined,
   }
 }
 
@@ -83,24 +83,25 @@ function setConfig({ env, config }: StorePageSource, { body, query }: StatusRequ
   }
 }
 
-function storeStatus(face: StorePageSource): Record<string, unknown> {
-  const { env, settings, store } = face
+function storeStatus(source: StorePageSource): Record<string, unknown> {
+  const { env, settings, store } = source
   return {
-    role: 'store', name: face.name, version: karstVersion(), pid: process.pid, state: face.state, storeId: face.storeId,
-    clusterId: face.clusterId, address: face.address, pd: settings.pdAddresses, labels: settings.labels,
-    startedAt: new Date(face.startedAtWallMs).toISOString(), uptimeSeconds: Math.round((env.clock.monotonicMs() - face.startedAtMs) / 1000),
+    role: 'store', name: source.name, version: karstVersion(), pid: process.pid, state: source.state, storeId: source.storeId,
+    clusterId: source.clusterId, address: source.address, pd: settings.pdAddresses, labels: settings.labels,
+    startedAt: new Date(source.startedAtWallMs).toISOString(),
+    uptimeSeconds: Math.round((env.clock.monotonicMs() - source.startedAtMs) / 1000),
     sockets: socketLibraryStatus(settings.connections.sockets), stats: store?.stats() ?? null,
   }
 }
 
-function storeReady(face: StorePageSource): readonly ReadyCheck[] {
-  const { env, settings, store } = face
-  const silentMs = env.clock.monotonicMs() - face.pdHeardAtMs
+function storeReady(source: StorePageSource): readonly ReadyCheck[] {
+  const { env, settings, store } = source
+  const silentMs = env.clock.monotonicMs() - source.pdHeardAtMs
   const isHeard = silentMs < settings.raft.storeHeartbeatMs * heartbeatsMissedMax
   const heardText = Number.isFinite(silentMs) ? `responded ${Math.round(silentMs / 100) / 10} s ago` : 'no response yet'
   const pdDetail = isHeard ? heardText : `${heardText}; the store still serves the regions that it leads`
   const checks: ReadyCheck[] = [
-    { name: 'state', ok: face.state === 'serving', detail: face.state },
+    { name: 'state', ok: source.state === 'serving', detail: source.state },
     // Always ok: leaders keep serving without PD, and marking all stores unready would turn a PD outage into a full one.
     { name: 'pd', ok: true, detail: pdDetail },
   ]
@@ -113,7 +114,7 @@ function storeReady(face: StorePageSource): readonly ReadyCheck[] {
     detail: leaderless.length === 0 ? `${peers.length} with a leader`
       : `${leaderless.length} of ${peers.length} without a leader: ${shown}`,
   })
-  const { freeBytes } = face
+  const { freeBytes } = source
   if (freeBytes !== undefined) {
     const { reserveDiskBytes } = settings.raft
     const { isDiskFull, availableBytes } = store.stats()
@@ -126,12 +127,12 @@ function storeReady(face: StorePageSource): readonly ReadyCheck[] {
   return checks
 }
 
-function storePage(face: StorePageSource, path: string, query: URLSearchParams): StatusPage | undefined {
+function storePage(source: StorePageSource, path: string, query: URLSearchParams): StatusPage | undefined {
   if (path === '/') {
-    return { kind: 'html', body: storeHtml(`karst ${face.name} (store ${face.storeId})`, face.settings.pdAddresses) }
+    return { kind: 'html', body: storeHtml(`karst ${source.name} (store ${source.storeId})`, source.settings.pdAddresses) }
   }
   if (path === '/regions') {
-    const peers = face.store?.peers(0) ?? []
+    const peers = source.store?.peers(0) ?? []
     const from = fromHex(query.get('key') ?? '') === undefined ? '' : (query.get('key') ?? '').toLowerCase()
     const rows = peers.map(peerView).filter(row => row.startKey >= from).sort((left, right) => left.startKey < right.startKey ? -1 : 1)
     return { kind: 'json', body: { count: peers.length, regions: rows.slice(0, regionsShownMax) } }
@@ -139,7 +140,7 @@ function storePage(face: StorePageSource, path: string, query: URLSearchParams):
   const match = /^\/region\/(\d{1,15})$/.exec(path)
   if (match === null) return undefined
   const id = regionId(Number(match[1]))
-  const peer = id === 0 ? undefined : face.store?.peers(id)[0]
+  const peer = id === 0 ? undefined : source.store?.peers(id)[0]
   return peer === undefined ? { kind: 'json', code: 404, body: { error: `no replica of region ${id} here` } }
     : { kind: 'json', body: peerView(peer) }
 }

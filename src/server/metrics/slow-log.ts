@@ -28,7 +28,7 @@ export class SlowLog {
   /** Keyed by minute, slowest first. */
   readonly #minutes = new Map<number, SlowEntry[]>()
   #loggedAtMs = -Infinity
-  #unsaid = 0
+  #suppressed = 0
   count = 0
 
   constructor(env: Env, storeId: () => number, readonly settings: SlowLogSettings, readonly lineMsMin: number) {
@@ -43,7 +43,7 @@ export class SlowLog {
     const kept = this.#minuteOf(endedAtMs)
     const isKept = totalMs > (kept[slowRequestsMax - 1]?.request.waterfall.totalMs ?? -1)
     const isLogged = endedAtMs - this.#loggedAtMs >= this.lineMsMin
-    if (!isLogged) this.#unsaid++
+    if (!isLogged) this.#suppressed++
     if (!isKept && !isLogged) return
     const described = describe()
     const request = { ...described, key: this.settings.isRedacted ? emptyBytes : copyBytes(described.key.subarray(0, keyBytesMax)) }
@@ -76,9 +76,9 @@ export class SlowLog {
       on: `store ${this.#storeId()}`, kind, ms: rounded(totalMs),
       ...Object.fromEntries(stages.map(({ name, ms }) => [`${name}Ms`, rounded(ms)])),
       ...(regionId !== 0 && { blocksRead, versionsSkipped, region: regionId, key: this.settings.isRedacted ? '?' : toHex(key), client }),
-      outcome, unsaid: this.#unsaid,
+      outcome, unsaid: this.#suppressed,
     })
     this.#loggedAtMs = nowMs
-    this.#unsaid = 0
+    this.#suppressed = 0
   }
 }

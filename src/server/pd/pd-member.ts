@@ -196,7 +196,7 @@ export class PdProcess implements PdPageSource {
     this.#goOn()
     const keeper = new PdIdentityKeeper(storage)
     const known = keeper.load({ name: this.name, members: isJoining ? undefined : configured.map(member => member.name) })
-    const birth = new MemberBootstrap({
+    const bootstrap = new MemberBootstrap({
       env, name: this.name, keeper, isJoining, members: configured.map(member => member.name), peerUrls: settings.advertisePeerUrls,
       others: isJoining ? settings.join.map(withoutScheme)
         : configured.filter(member => member.name !== this.name).map(member => withoutScheme(member.peerUrls[0] ?? '')),
@@ -204,7 +204,7 @@ export class PdProcess implements PdPageSource {
       openChannel: address => openChannel({ env, address, hello: this.#assembly.hello, secret: this.#options.secret }),
     })
     const join: RpcHandler<'JoinMember'> = (request, respond, context) => {
-      const handler = this.#node?.server.handlers.JoinMember ?? birth.answer
+      const handler = this.#node?.server.handlers.JoinMember ?? bootstrap.answer
       handler(request, respond, context)
     }
     const [clients, peers] = [settings.clientUrls, settings.peerUrls].map(urls => urls.map(withoutScheme))
@@ -215,7 +215,7 @@ export class PdProcess implements PdPageSource {
     }
     if (isGroup) for (const address of peers!) await listening(this.#assembly.listenToPeers(address, { JoinMember: join }))
     this.#goOn()
-    const identity = known === undefined || known.memberId === 0 ? await birth.run(known) : known
+    const identity = known === undefined || known.memberId === 0 ? await bootstrap.run(known) : known
     this.#assembly.memberId = identity.memberId
     this.#goOn()
     await this.#beginIncarnation(identity, keeper)
@@ -262,9 +262,9 @@ export class PdProcess implements PdPageSource {
       throw new StartupError('memberRefused', `${this.name} is running at ${address}, and this folder is a copy of its data: `
         + 'ids and timestamps would be allocated twice. To move it here, stop it there and copy the folder again')
     }
-    const life = nextIncarnation([identity.life ?? 0], env.random)
-    await keeper.save({ ...identity, life, addresses })
-    this.#assembly.incarnation = life
+    const incarnation = nextIncarnation([identity.life ?? 0], env.random)
+    await keeper.save({ ...identity, life: incarnation, addresses })
+    this.#assembly.incarnation = incarnation
   }
 
   #ownClientUrls(): readonly string[] { return this.clientAddresses.map(this.#ports.urlOf) }

@@ -17,9 +17,9 @@ interface Voice {
   logWaitsMs(): number
 }
 
-const beatMsMax = 5_000
+const reportMsMax = 5_000
 /** The number of watchdog pings per watchdog timeout. */
-const beatsPerWatch = 4
+const reportsPerWatchdog = 4
 const servingPollMs = 50
 /** Each beat during startup or shutdown extends systemd's timeout by this much, because recovery reads the log without yielding. */
 const patienceMs = 120_000
@@ -33,7 +33,7 @@ export class ServiceManager {
   readonly #voice: Voice
   readonly #log: LogSink
   readonly #isWatching: boolean
-  readonly #beatMs: number
+  readonly #reportMs: number
   #phase: 'starting' | 'serving' | 'stopping' = 'starting'
   #node: Reported | undefined
   #status = ''
@@ -47,14 +47,14 @@ export class ServiceManager {
     this.#voice = voice
     this.#log = log
     this.#isWatching = watchMs > 0
-    this.#beatMs = watchMs > 0 ? Math.min(beatMsMax, watchMs / beatsPerWatch) : beatMsMax
+    this.#reportMs = watchMs > 0 ? Math.min(reportMsMax, watchMs / reportsPerWatchdog) : reportMsMax
   }
 
   /** Reports on the node until the process ends. */
   watch(node: Reported): void {
     this.#node = node
-    this.#beat()
-    setInterval(() => { this.#beat() }, this.#beatMs).unref()
+    this.#report()
+    setInterval(() => { this.#report() }, this.#reportMs).unref()
   }
 
   /** Call it after `start`. It sends READY once the node serves, which releases the units that wait for this one. */
@@ -64,30 +64,30 @@ export class ServiceManager {
     }
     if (this.#phase !== 'starting') return
     this.#phase = 'serving'
-    this.#beat('READY=1')
+    this.#report('READY=1')
   }
 
   async reloading(run: () => Promise<void>): Promise<void> {
     // A reload ends with READY, so it is reported only while the node is serving.
-    const isTold = this.#phase === 'serving'
-    if (isTold) this.#beat('RELOADING=1', `MONOTONIC_USEC=${process.hrtime.bigint() / 1_000n}`)
+    const shouldNotify = this.#phase === 'serving'
+    if (shouldNotify) this.#report('RELOADING=1', `MONOTONIC_USEC=${process.hrtime.bigint() / 1_000n}`)
     await run()
-    if (isTold && this.#isServing()) this.#beat('READY=1')
+    if (shouldNotify && this.#isServing()) this.#report('READY=1')
   }
 
   stopping(): void {
     this.#phase = 'stopping'
-    this.#beat('STOPPING=1')
+    this.#report('STOPPING=1')
   }
 
   /** Sets the final status before the process exits. */
-  failed(reason: string): void { this.#tell([`STATUS=${oneLine(reason)}`]) }
+  failed(reason: string): void { this.#notify([`STATUS=${oneLine(reason)}`]) }
 
   #isServing(): boolean { return this.#phase === 'serving' }
 
-  #beat(...news: readonly string[]): void {
+  #report(...news: readonly string[]): void {
     const waitsMs = this.#voice.logWaitsMs()
-    const isStuck = waitsMs >= this.#beatMs
+    const isStuck = waitsMs >= this.#reportMs
     if (news.length > 0) this.#owed = news
     const lines: string[] = []
     const stuck = isStuck ? `the disk of the raft log has not responded for ${Math.round(waitsMs / 1_000)} s; ` : ''
@@ -96,12 +96,12 @@ export class ServiceManager {
     if (status !== this.#status || this.#owed.length > 0) lines.push(`STATUS=${status}`)
     if (!isStuck && this.#phase !== 'serving') lines.push(`EXTEND_TIMEOUT_USEC=${patienceMs * 1_000}`)
     if (!isStuck && this.#isWatching) lines.push('WATCHDOG=1')
-    if (!this.#tell([...this.#owed, ...lines])) return
+    if (!this.#notify([...this.#owed, ...lines])) return
     this.#owed = []
     this.#status = status
   }
 
-  #tell(lines: readonly string[]): boolean {
+  #notify(lines: readonly string[]): boolean {
     if (lines.length === 0) return true
     const error = this.#voice.notify(this.#address, lines.join('\n'))
     if (error !== 0 && !this.#isUnheard) {

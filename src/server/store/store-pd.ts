@@ -134,9 +134,9 @@ export class StorePdAdapter implements StorePd {
 
   regionHeartbeat(beats: readonly RegionBeat[], done: HeartbeatsDone, led?: () => LedSummary): void {
     if (this.#isClosed) return
-    for (const beat of beats) {
-      this.#beats.delete(beat.region.regionId)
-      this.#beats.set(beat.region.regionId, beat)
+    for (const heartbeat of beats) {
+      this.#beats.delete(heartbeat.region.regionId)
+      this.#beats.set(heartbeat.region.regionId, heartbeat)
     }
     this.#led = led ?? this.#led
     this.#answer = done
@@ -147,9 +147,9 @@ export class StorePdAdapter implements StorePd {
     if (this.#isSending || this.#isClosed || (this.#beats.size === 0 && this.#led === undefined)) return
     this.#isSending = true
     const beats: RegionBeat[] = []
-    for (const [regionId, beat] of this.#beats) {
+    for (const [regionId, heartbeat] of this.#beats) {
       if (beats.length === heartbeatsPerRequestMax) break
-      beats.push(beat)
+      beats.push(heartbeat)
       this.#beats.delete(regionId)
     }
     // Heartbeats that are queued from now on are sent after the digest, and are not part of it.
@@ -181,14 +181,14 @@ export class StorePdAdapter implements StorePd {
     this.#stats = undefined
     const { incarnation = 0, raftLog, v1Transactions } = this.#options
     v1Transactions?.probe()
-    const told = {
+    const report = {
       ...stats, ...this.#options.resolved?.(), traffic: this.#options.takeTraffic?.(), hasV1Transactions: v1Transactions?.isHere === true,
       links: this.#options.links?.(),
       // `stats` may be seconds old, and PD compares this with its own clock.
       wallMs: this.#options.env.clock.wallMs(),
     }
     const position = raftLog && loadPdPosition(raftLog)
-    this.#ask('StoreHeartbeat', this.#pd.storeHeartbeat(told, incarnation, this.#tsoBound?.boundMs ?? 0, position), answer => {
+    this.#ask('StoreHeartbeat', this.#pd.storeHeartbeat(report, incarnation, this.#tsoBound?.boundMs ?? 0, position), answer => {
       this.#isReporting = false
       if (answer !== undefined) {
         if (raftLog !== undefined && answer.position !== undefined) savePdPosition(raftLog, answer.position)

@@ -82,7 +82,7 @@ export class ClientHost {
   }
 
   #thinkOfDeath(): void {
-    this.#later(250, () => this.world.mortals.act(this.client), () => { this.#thinkOfDeath() })
+    this.#later(250, () => this.world.clientCrashes.act(this.client), () => { this.#thinkOfDeath() })
   }
 
   async #askTime(): Promise<void> {

@@ -100,16 +100,16 @@ export class DiskFaults {
   /** Checks that a store that knows its disk is nearly full appends no entries as a follower. */
   onLog(disk: SimDisk, ops: readonly LogOp[]): void {
     const { scheduler, storeHosts, plan: { store: { reserveDiskBytes } } } = this.scene
-    const { told } = disk
-    if (told === undefined || told.bytes >= reserveDiskBytes / 4 || scheduler.now < told.since + underWayMs) return
-    if (disk.stalledUntil > told.since) return
+    const { reportedSpace: space } = disk
+    if (space === undefined || space.bytes >= reserveDiskBytes / 4 || scheduler.now < space.since + underWayMs) return
+    if (disk.stalledUntil > space.since) return
     const host = storeHosts.find(one => one.disk === disk)
     for (const op of ops) {
       if (op.kind !== 'entries' || ops.some(one => one.kind === 'reset' && one.regionId === op.regionId)) continue
       const info = host?.store?.peers(op.regionId)[0]
       if (info === undefined || info.role === 'leader') continue
       throw new OracleFailure('a disk that is nearly full takes no entries of others', 'sim/cluster/disk-faults.ts',
-        `${disk.name} has reported ${told.bytes} free bytes since ${told.since.toFixed(0)}`, [op.regionId])
+        `${disk.name} has reported ${space.bytes} free bytes since ${space.since.toFixed(0)}`, [op.regionId])
     }
   }
 }

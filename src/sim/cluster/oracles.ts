@@ -49,7 +49,7 @@ export interface ClusterView {
 }
 
 interface SeenPeer {
-  readonly life: number
+  readonly boot: number
   readonly term: number
   readonly isLeader: boolean
   readonly committed: number
@@ -125,11 +125,11 @@ export class ClusterOracles {
     if (message.type === MessageType.Heartbeat && !this.#amnesic.has(to.peerId)) {
       checkHeartbeat({ node: node.name, regionId, durableOf: id => this.#durableOf(regionId, id) }, message, disk.log)
     }
-    if (message.type === MessageType.Heartbeat || message.type === MessageType.Append) this.#onCommitTold(host, regionId, message)
+    if (message.type === MessageType.Heartbeat || message.type === MessageType.Append) this.#onCommitSent(host, regionId, message)
   }
 
   /** Checks the quorum against the members before the change, because the store applies it only once its commit is durable. */
-  #onCommitTold(host: StoreMachine, regionId: RegionId, { commit, term }: Message): void {
+  #onCommitSent(host: StoreMachine, regionId: RegionId, { commit, term }: Message): void {
     for (const change of this.#changes.committed(regionId, commit, term)) {
       const info = host.store?.peers(regionId)[0]
       if (info?.region.epoch.confVer !== change.confVer) continue
@@ -215,15 +215,15 @@ export class ClusterOracles {
     const before = this.#seen.get(key)
     const isLeader = info.role === 'leader'
     if (info.leaseValid && term < this.safety.leaderTerm(regionId)) this.#checkLeases(regionId)
-    const seen = { life: node.boots, term, isLeader, committed, confVer: info.region.epoch.confVer }
+    const seen = { boot: node.boots, term, isLeader, committed, confVer: info.region.epoch.confVer }
     this.#seen.set(key, seen)
     for (const peer of info.region.peers) this.#storeOf.set(peer.peerId, peer.storeId)
-    if (before?.life === seen.life && committed < before.committed) {
+    if (before?.boot === seen.boot && committed < before.committed) {
       throw new OracleFailure('the commit index never goes back', file, `${node.name}: ${before.committed} ${committed}`, [regionId])
     }
     const hasChanged = isLeader && before?.isLeader === true && before.term === term && before.confVer < seen.confVer
     if (hasChanged) this.#checkMembers(info, before.confVer)
-    const isSteady = before !== undefined && before.isLeader && before.life === seen.life && before.term === term
+    const isSteady = before !== undefined && before.isLeader && before.boot === seen.boot && before.term === term
       && before.confVer === seen.confVer
     if (!isLeader || !isSteady || committed === before.committed) return
     const entryTerm = disk.log.term(regionId, committed as never)

@@ -26,9 +26,9 @@ const againMs = 200
 export class Watcher {
   readonly #client: KarstClient
   readonly #random: SimRandom
-  #told: Change[] = []
+  #delivered: Change[] = []
   /** The changes received before each forced restart. */
-  readonly #earlier: { readonly told: readonly Change[]; readonly fromTs: bigint; readonly mark: bigint }[] = []
+  readonly #earlier: { readonly delivered: readonly Change[]; readonly fromTs: bigint; readonly mark: bigint }[] = []
   #watch: Watch | undefined
   /** The start timestamp, and the timestamp up to which all changes have been received. */
   #fromTs = 0n
@@ -78,26 +78,26 @@ export class Watcher {
       this.world.guarded(() => { throw new OracleFailure('a watch is refused only what may be gone', file, text) })
     }
     const mark = this.#watch!.resolvedTs > this.#mark ? this.#watch!.resolvedTs : this.#mark
-    this.#earlier.push({ told: this.#told.filter(({ commitTs }) => commitTs <= mark), fromTs: this.#fromTs, mark })
-    this.#told = []
+    this.#earlier.push({ delivered: this.#delivered.filter(({ commitTs }) => commitTs <= mark), fromTs: this.#fromTs, mark })
+    this.#delivered = []
     this.#fromTs = this.#mark = safeTs
   }
 
   /** Consumes a random number of changes, and then closes the watch. */
   async #follow(): Promise<void> {
-    const last = this.#told.at(-1)
+    const last = this.#delivered.at(-1)
     // Resume from the last change or the resolved timestamp, whichever is later.
     const from: WatchOptions['from'] = last !== undefined && last.commitTs > this.#mark ? last : this.#mark
     const watch = this.#watch = this.#client.watch({ prefix: 't', from })
     let left = this.#random.below(60)
     for await (const change of watch) {
-      this.#hear(change, watch)
+      this.#onChange(change, watch)
       if (left-- === 0) return
       if (this.#random.chance(0.02)) await this.#pause(this.#random.exponential(400))
     }
   }
 
-  #hear(change: Change, { resolvedTs }: Watch): void {
+  #onChange(change: Change, { resolvedTs }: Watch): void {
     if (resolvedTs > this.#mark) this.#mark = resolvedTs
     if (change.commitTs <= this.#mark) {
       this.world.guarded(() => {
@@ -105,7 +105,7 @@ export class Watcher {
         throw new OracleFailure('nothing is committed below a mark', file, text)
       })
     }
-    this.#told.push(change)
+    this.#delivered.push(change)
   }
 
   #end(error: unknown): void {
@@ -136,8 +136,9 @@ export class Watcher {
 
   check(versions: readonly StoredVersion[], regions: readonly number[]): void {
     const [finding] = [
-      ...this.#earlier.flatMap(({ told, fromTs, mark }) => checkWatch(told, versions.filter(({ commitTs }) => commitTs <= mark), fromTs)),
-      ...checkWatch(this.#told, versions, this.#fromTs),
+      ...this.#earlier.flatMap(({ delivered, fromTs, mark }) =>
+        checkWatch(delivered, versions.filter(({ commitTs }) => commitTs <= mark), fromTs)),
+      ...checkWatch(this.#delivered, versions, this.#fromTs),
     ]
     if (finding !== undefined) throw new OracleFailure('a watch is told each version once, in order', file, finding.text, regions)
   }

@@ -97,7 +97,7 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
   readonly prober: Prober
   readonly pdProber: PdProber
   readonly replicaProber: ReplicaProber
-  readonly mortals: ClientCrashes = new ClientCrashes(this)
+  readonly clientCrashes: ClientCrashes = new ClientCrashes(this)
   readonly transactions: Transactions
   /** Present only in runs with transactions. */
   readonly watcher: Watcher | undefined

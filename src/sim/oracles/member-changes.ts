@@ -47,8 +47,8 @@ export class ChangeWatch {
   committed(regionId: RegionId, commit: LogIndex, term: number): readonly Change[] {
     const open = this.#open.get(regionId)
     if (open === undefined) return []
-    const told = open.filter(one => one.index <= commit && one.term === term)
-    if (told.length > 0) this.#open.set(regionId, open.filter(one => one.index > commit))
-    return told
+    const committed = open.filter(one => one.index <= commit && one.term === term)
+    if (committed.length > 0) this.#open.set(regionId, open.filter(one => one.index > commit))
+    return committed
   }
 }

@@ -115,9 +115,9 @@ export class PdModel {
       for (const region of store.led) {
         if (region.pending.length > 0 || (isAnyAway && region.peers.some(peer => !groups.storeOf(peer).isAlive))) store.changed.add(region)
       }
-      if (!this.#tell(store, store.digest())) for (const region of store.led) store.changed.add(region)
+      if (!this.#report(store, store.digest())) for (const region of store.led) store.changed.add(region)
     } else if (store.changed.size > 0) {
-      this.#tell(store, undefined)
+      this.#report(store, undefined)
     }
     if (now < store.pollAtMs) return
     const { operators, pollMs } = this.meter('other', () => leadership.dispatch.poll(store.storeId))
@@ -126,7 +126,7 @@ export class PdModel {
   }
 
   /** @returns true if the digest matches what PD knows */
-  #tell(store: ModelStore, led: LedRegions | undefined): boolean {
+  #report(store: ModelStore, led: LedRegions | undefined): boolean {
     const all = [...store.changed].map(region => this.groups.heartbeatOf(region))
     store.changed.clear()
     for (;;) {

@@ -51,16 +51,16 @@ export function measureScale({ seed, stores, regions, storeLimit }: ModelSize, s
     run()
     return { beatsMs: spentMs.beats, load: (spentMs.beats + spentMs.tick + spentMs.other) / Math.max(1, model.time.now - fromMs) }
   }
-  const hearAll = (): number => {
+  const reportAll = (): number => {
     for (const store of model.stores) for (const region of store.led) store.changed.add(region)
     return Math.round(1_000 * regions / during(() => { model.run(model.pd.config.tickMs) }).beatsMs)
   }
   model.fill(regions, evenly(Array.from({ length: stores }, () => model.addStore())))
   for (const store of model.stores) store.changed.clear()
   const heapBefore = heapBytes()
-  const firstBeatsPerSecond = hearAll()
+  const firstBeatsPerSecond = reportAll()
   const heapBytesPerRegion = Math.round((heapBytes() - heapBefore) / regions)
-  const beatsPerSecond = hearAll()
+  const beatsPerSecond = reportAll()
   const idleLoad = during(() => { model.run(idleMs) }).load
   for (let count = 0; count < storesAdded; count++) model.addStore()
   const fromMs = model.time.now

@@ -46,14 +46,14 @@ export function leaksOf(twins: Readonly<Record<string, unknown>>, report: (what:
     // Clearing a timer is harmless, because no real one can have been started.
     if (name.startsWith('clear')) return []
     const real = Reflect.get(owner, key) as (...args: unknown[]) => unknown
-    const told = (spelt: string): void => { report(`${spelt}: ${insteadOf[isWhat]}`) }
+    const reportUse = (spelt: string): void => { report(`${spelt}: ${insteadOf[isWhat]}`) }
     if (name === 'Date') {
       const { now } = Date
-      return [{ owner, name: key, standIn: dateThatAsks(() => { told('Date.now() or new Date()'); return now() }) }]
+      return [{ owner, name: key, standIn: dateThatAsks(() => { reportUse('Date.now() or new Date()'); return now() }) }]
     }
-    const trap = (...args: unknown[]): unknown => { told(`${name}()`); return real.apply(owner, args) }
+    const trap = (...args: unknown[]): unknown => { reportUse(`${name}()`); return real.apply(owner, args) }
     if (name !== 'process.hrtime') return [{ owner, name: key, standIn: trap }]
     const { bigint } = process.hrtime
-    return [{ owner, name: key, standIn: Object.assign(trap, { bigint: () => { told(`${name}.bigint()`); return bigint() } }) }]
+    return [{ owner, name: key, standIn: Object.assign(trap, { bigint: () => { reportUse(`${name}.bigint()`); return bigint() } }) }]
   })
 }

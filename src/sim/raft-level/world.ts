@@ -80,7 +80,7 @@ export class RaftLevel implements SimWorld, FaultTargets, PeerEvents, Scene {
   readonly #slotOf = new Map<number, Slot>()
   readonly #gone = new Set<number>()
   /** When each peer was created. The change that adds a new peer may not have reached the leader yet. */
-  readonly #bornAt = new Map<number, number>()
+  readonly #createdAt = new Map<number, number>()
 
   constructor(readonly plan: RaftLevelPlan, readonly random: SimRandom, readonly trace: Trace) {
     this.scheduler = new Scheduler(random.fork('scheduler'))
@@ -169,7 +169,7 @@ export class RaftLevel implements SimWorld, FaultTargets, PeerEvents, Scene {
   /** A new peer with a new id and nothing on its disk. */
   createPeer(slot: Slot): NodeId {
     const id = this.#nextPeerId++ as NodeId
-    this.#bornAt.set(id, this.scheduler.now)
+    this.#createdAt.set(id, this.scheduler.now)
     slot.stored = { disk: slot.stored.disk, flushed: new Machine() }
     slot.stored.disk.wipe()
     this.#assign(slot, id)
@@ -313,7 +313,7 @@ export class RaftLevel implements SimWorld, FaultTargets, PeerEvents, Scene {
     const { conf } = leader.machine
     for (const slot of this.slots) {
       const id = slot.peerId
-      const isNew = this.scheduler.now - (this.#bornAt.get(id ?? 0) ?? -Infinity) < namingMsMax
+      const isNew = this.scheduler.now - (this.#createdAt.get(id ?? 0) ?? -Infinity) < namingMsMax
       if (id !== undefined && !isNew && !isMember(conf, id) && !hasPendingChange([leader])) this.#retire(slot)
     }
     const lost = conf.voters.concat(conf.learners).find(id => this.#gone.has(id))

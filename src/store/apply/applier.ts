@@ -166,7 +166,7 @@ export class Applier {
   }
 
   /** Creates the state of a region that a split has just produced. It becomes visible with the current batch. */
-  bear(region: Region, parent: MergeFacts): ReplicaState {
+  createRegion(region: Region, parent: MergeFacts): ReplicaState {
     const { index, term: inTerm } = initialApplied
     const merge = inheritedFacts(parent)
     const state = { region, merge, appliedIndex: index, appliedTerm: inTerm, visibleIndex: logIndex(0), visibleTerm: term(0) }

@@ -22,7 +22,7 @@ import type { DestroyedPeer, LogRecord } from '../apply/state-records.js'
 import type { Turn } from '../turn.js'
 
 /** The message types that create a peer when they arrive for a region that this store does not have. */
-const births: ReadonlySet<MessageType> = new Set<MessageType>([
+const creatingTypes: ReadonlySet<MessageType> = new Set<MessageType>([
   MessageType.Append, MessageType.Heartbeat, MessageType.Snapshot, MessageType.Vote, MessageType.PreVote,
 ])
 /** Vote requests that are buffered per region. */
@@ -79,7 +79,7 @@ export class Lifecycle {
     if (peer.isTaken) return undefined
     if (to.peerId === peer.peerId) return this.#isFromNonMember(peer, envelope) ? undefined : peer
     // The region has a newer peer on this store, so the local one was removed, even if it never learned of that.
-    if (to.peerId > peer.peerId && !peer.isInstalling && births.has(envelope.message.type)) {
+    if (to.peerId > peer.peerId && !peer.isInstalling && creatingTypes.has(envelope.message.type)) {
       this.destroy(peer, 'replaced by a newer peer')
     }
     return undefined
@@ -132,7 +132,7 @@ export class Lifecycle {
     const inTheWay = this.#shared.table.overlapping(startKey, endKey)
     if (this.#stalePeers.answer(envelope, tombstone?.into, inTheWay)) return undefined
     if (tombstone !== undefined && to.peerId <= tombstone.peerId) return undefined
-    if (!births.has(message.type)) return undefined
+    if (!creatingTypes.has(message.type)) return undefined
     if (!isFree && (inTheWay.length > 0 || this.#shared.arrivingIn(envelope) !== undefined)) {
       // Most likely a split is not applied here yet. Applying it will create this peer.
       if (votes.has(message.type)) this.#park(envelope)
@@ -203,7 +203,7 @@ export class Lifecycle {
     for (const region of regions.slice(0, -1)) {
       env.log('info', 'region.split', { region: parent.regionId, new: region.regionId, version: region.epoch.version })
       const self = peerOnStore(region, this.#shared.deps.storeId)
-      if (self !== undefined && this.childAction(region) === 'create') this.#bear(parent, region, self)
+      if (self !== undefined && this.childAction(region) === 'create') this.#createRegion(parent, region, self)
     }
     this.#onChanged(parent)
   }
@@ -219,16 +219,16 @@ export class Lifecycle {
     return self.peerId <= later ? 'gone' : 'create'
   }
 
-  #bear(parent: Peer, region: Region, self: PeerRef): void {
+  #createRegion(parent: Peer, region: Region, self: PeerRef): void {
     const { log, table } = this.#shared
     const { regionId } = region
     const isGuarded = this.#replaceUninitialized(regionId)
     const batch = log.batch()
     const hardState = initialHardState(log, batch, region, self.peerId)
-    const born = this.#turn.bear(batch)
-    const state = this.#shared.applier.bear(region, parent.state!.merge)
+    const register = this.#turn.createRegion(batch)
+    const state = this.#shared.applier.createRegion(region, parent.state!.merge)
     const peer = new Peer(this.#context, { regionId, self, state, hardState, guardVotes: isGuarded })
-    born(peer)
+    register(peer)
     table.set(region)
     this.#shared.adopt(peer)
     // The parent's leader campaigns for the child at once. The other replicas campaign only if that fails.

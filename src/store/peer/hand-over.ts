@@ -12,7 +12,7 @@ import type { Peer } from './peer.js'
 import type { StoreShared } from '../shared.js'
 import type { Turn } from '../turn.js'
 
-const nobody: ReadonlySet<PeerId> = new Set()
+const noPeers: ReadonlySet<PeerId> = new Set()
 const invalid = (reason: string): ServerError => ({ kind: 'InvalidArgument', reason })
 
 /** Transfers leadership, either to a requested peer or to the best available one. */
@@ -92,7 +92,7 @@ export class HandOver {
    * @param orAny  fall back to voters with damaged rows
    * @returns the target, if a transfer started
    */
-  handOverToAny(peer: Peer, orAny = true, but: ReadonlySet<PeerId> = nobody): PeerId | undefined {
+  handOverToAny(peer: Peer, orAny = true, but: ReadonlySet<PeerId> = noPeers): PeerId | undefined {
     const voters = (peer.region?.peers ?? []).filter(one => keepsVote(one) && one.peerId !== peer.peerId && !but.has(one.peerId))
     const { progress } = peer.node.status()
     const isDamaged = (one: PeerRef): number => peer.damaged.has(one.peerId) ? 1 : 0

@@ -146,7 +146,7 @@ export class Peer implements Locality {
   readonly #pace: LeaderPace
   readonly #invitedAt: number
   readonly #context: PeerContext
-  readonly #bornAs: PeerRef
+  readonly #createdAs: PeerRef
 
   constructor(context: PeerContext, start: PeerStart) {
     const { config, env } = context
@@ -154,7 +154,7 @@ export class Peer implements Locality {
     this.pending = new PendingProposals(context.ledger)
     this.regionId = start.regionId
     this.peerId = start.self.peerId
-    this.#bornAs = start.self
+    this.#createdAs = start.self
     this.state = start.state
     this.#invitedAt = start.invitedAt ?? 0
     this.provenIndex = start.hardState.commit
@@ -180,7 +180,7 @@ export class Peer implements Locality {
 
   get region(): Region | undefined { return this.state?.region }
   /** This peer with its current role: a learner may have been promoted since it was created. */
-  get self(): PeerRef { return this.region?.peers.find(peer => peer.peerId === this.peerId) ?? this.#bornAs }
+  get self(): PeerRef { return this.region?.peers.find(peer => peer.peerId === this.peerId) ?? this.#createdAs }
   /** A conf version at which this peer was a member. Only a newer membership can prove that it was removed. */
   get confVerKnown(): number {
     if (this.region === undefined) return this.#invitedAt

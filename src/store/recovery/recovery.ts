@@ -249,8 +249,8 @@ export class Recovery {
     const { log, deps } = this.#shared
     const self = peerOnStore(region, deps.storeId)
     const isDead = this.#records.get(region.regionId)?.state === 'tombstone'
-    const isBorn = (log.region(region.regionId)?.lastIndex ?? 0) >= initialApplied.index
-    if (self === undefined || isDead || isBorn || appliedIndex !== initialApplied.index) return
+    const hasLog = (log.region(region.regionId)?.lastIndex ?? 0) >= initialApplied.index
+    if (self === undefined || isDead || hasLog || appliedIndex !== initialApplied.index) return
     this.#writeInitialState(region, self.peerId)
   }
 
@@ -311,7 +311,7 @@ export class Recovery {
       this.#isDamaged = true
       return false
     }
-    if (applied.kind === 'split') this.#bear(applied.regions.slice(0, -1), state.merge, open)
+    if (applied.kind === 'split') this.#createRegion(applied.regions.slice(0, -1), state.merge, open)
     if (applied.kind === 'grown') this.#states.delete(applied.taken)
     return true
   }
@@ -336,7 +336,7 @@ export class Recovery {
     return source
   }
 
-  #bear(children: readonly Region[], parent: MergeFacts, open: Set<ReplicaState>): void {
+  #createRegion(children: readonly Region[], parent: MergeFacts, open: Set<ReplicaState>): void {
     const { deps } = this.#shared
     for (const region of children) {
       const self = peerOnStore(region, deps.storeId)
@@ -346,7 +346,7 @@ export class Recovery {
       // Skip a destroyed peer, but recreate a merged one: the target's replay absorbs it again, or it is destroyed afterwards.
       if (isGone && record.into === undefined) continue
       if (!isGone) this.#writeInitialState(region, self.peerId)
-      const state = this.#shared.applier.bear(region, parent)
+      const state = this.#shared.applier.createRegion(region, parent)
       this.#states.set(region.regionId, state)
       open.add(state)
     }

@@ -179,7 +179,7 @@ export class UnsafeRecovery {
     }
     const serve = after('salvage.flushed', () => {
       if (old !== undefined) lifecycle.tombstone({ regionId: old.regionId, peerId: old.peerId, region: undefined })
-      for (const region of regions) this.#bear(region)
+      for (const region of regions) this.#createRegion(region)
       this.#founding--
       done(ok({ regions }))
     })
@@ -201,15 +201,15 @@ export class UnsafeRecovery {
     }))
   }
 
-  #bear(region: Region): void {
+  #createRegion(region: Region): void {
     const { shared, turn, context } = this.#ports
     const self = region.peers[0]!
     const batch = shared.log.batch()
     const hardState = initialHardState(shared.log, batch, region, self.peerId)
-    const born = turn.bear(batch)
+    const register = turn.createRegion(batch)
     const state = visibleState(region, initialApplied.index, initialApplied.term)
     const peer = new Peer(context, { regionId: region.regionId, self, state, hardState, guardVotes: false })
-    born(peer)
+    register(peer)
     shared.adopt(peer)
     shared.counters.unsafeRecoveries++
     peer.node.campaign()

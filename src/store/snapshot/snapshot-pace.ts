@@ -5,7 +5,7 @@ import type { Peer } from '../peer/peer.js'
 import type { StoreShared } from '../shared.js'
 
 /** The bandwidth that non-urgent snapshots share: a fraction of the limit, but at least `bytesMin` bytes per second. */
-const leisure = { share: 1 / 5, bytesMin: 20 << 20 } as const
+const background = { share: 1 / 5, bytesMin: 20 << 20 } as const
 /** Above this many written bytes per second, a region's log might outrun a slow snapshot, so the snapshot is urgent. */
 const writtenBytesMax = 1 << 20
 const votersMin = 3
@@ -26,7 +26,7 @@ export class SnapshotPace {
   constructor(shared: StoreShared) {
     const { env: { clock }, config } = this.#shared = shared
     this.#all = new ByteBudget(clock, () => config.snapshotBytesPerSecond)
-    this.#leisurely = new ByteBudget(clock, () => Math.max(leisure.bytesMin, leisure.share * config.snapshotBytesPerSecond))
+    this.#leisurely = new ByteBudget(clock, () => Math.max(background.bytesMin, background.share * config.snapshotBytesPerSecond))
   }
 
   /** The time until the transfer may read its next chunk. */

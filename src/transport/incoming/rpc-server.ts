@@ -93,7 +93,7 @@ class Server implements RpcServer {
   #needsMemoryUntilMs = -Infinity
   #isClosed = false
   #warnedAtMs = -Infinity
-  #unsaid = 0
+  #suppressed = 0
   /** The time at which each reason for refusing a connection was last logged. */
   readonly #refusals = new Map<string, number>()
 
@@ -179,12 +179,12 @@ class Server implements RpcServer {
     const nowMs = this.#env.clock.monotonicMs()
     if (event.startsWith('transport.refuse') && this.#wasSaid(`${event} ${String(fields.reason)}`, nowMs)) return
     if (nowMs - this.#warnedAtMs < warningMsMin) {
-      this.#unsaid++
+      this.#suppressed++
       return
     }
-    this.#env.log('warn', event, this.#unsaid === 0 ? fields : { ...fields, unsaid: this.#unsaid })
+    this.#env.log('warn', event, this.#suppressed === 0 ? fields : { ...fields, unsaid: this.#suppressed })
     this.#warnedAtMs = nowMs
-    this.#unsaid = 0
+    this.#suppressed = 0
   }
 
   /** Suppresses repeats of one refusal, because incompatible nodes keep redialling. */

@@ -10,7 +10,7 @@ const givenBytesMin = 16 << 10
 const readBytesMax = 64 << 10
 const readBytesMin = 16 << 10
 /** A frame's buffer is at most this multiple of the bytes received of it, whatever its header claims. */
-const roomPerByte = 4
+const capacityPerByte = 4
 const controlBytesMax = 125
 const Opcode = { Continuation: 0, Binary: 2, Close: 8, Ping: 9, Pong: 10 } as const
 
@@ -133,7 +133,7 @@ export class MessageReader {
     const hereBytes = this.#to - this.#start
     if (hereBytes === 0) this.#start = this.#at = this.#to = this.#given
     const pending = this.#slab.subarray(this.#start, this.#at)
-    const wantedBytes = Math.max(hereBytes + readBytesMin, Math.min(frameBytesAt(pending, 0), roomPerByte * hereBytes))
+    const wantedBytes = Math.max(hereBytes + readBytesMin, Math.min(frameBytesAt(pending, 0), capacityPerByte * hereBytes))
     if (this.#start + wantedBytes <= this.#slab.length) return
     const slab = new Uint8Array(Math.max(slabBytes, wantedBytes))
     slab.set(this.#slab.subarray(this.#start, this.#to))

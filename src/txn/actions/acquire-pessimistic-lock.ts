@@ -121,9 +121,9 @@ const readAgain = (request: AcquirePessimisticLockRequest, view: KeyView, confli
 function answer(
   request: AcquirePessimisticLockRequest, view: KeyView, put: Version | undefined, lockedWithConflictTs: Ts | undefined,
 ): LockedKey {
-  const tellsValue = request.returnValues || lockedWithConflictTs !== undefined
+  const returnsValue = request.returnValues || lockedWithConflictTs !== undefined
   return {
-    exists: tellsValue || request.checkExistence ? put !== undefined : undefined,
-    value: tellsValue && put !== undefined ? view.valueOf(put.write) : undefined, lockedWithConflictTs,
+    exists: returnsValue || request.checkExistence ? put !== undefined : undefined,
+    value: returnsValue && put !== undefined ? view.valueOf(put.write) : undefined, lockedWithConflictTs,
   }
 }

@@ -48,9 +48,9 @@ function withPessimisticLock(txn: PrewriteTxn, mutation: Mutation, view: KeyView
   if (txn.forUpdateTs === tsZero) return abort('LockTypeNotMatch', txn.startTs, view.key, 'it has a pessimistic lock')
   const expected = mutation.expectedForUpdateTs
   // If the client names no expected timestamp, it knows of no version above its forUpdateTs. A later lock came from a late duplicate.
-  const isUnheardOf = expected === undefined ? lock.isLockedWithConflict && lock.forUpdateTs > txn.forUpdateTs
+  const isUnexpected = expected === undefined ? lock.isLockedWithConflict && lock.forUpdateTs > txn.forUpdateTs
     : expected !== lock.forUpdateTs
-  if (isUnheardOf) {
+  if (isUnexpected) {
     return isOver(txn, view) ??
       lockIsLost(txn, view, `forUpdateTs is ${lock.forUpdateTs}: the one of ${expected ?? txn.forUpdateTs} is lost`)
   }

@@ -28,7 +28,7 @@ type Say = (request: Omit<Requests['ReportWaits'], 'regionId'>, done: (answer: R
 /** The store id for reports to the local detector. No real store has it. */
 const ourselves = storeId(0)
 /** The report interval while any request waits. The detector keeps the waits for several intervals, and a new one is noticed quickly. */
-const beatMs = 200
+const reportIntervalMs = 200
 const lookAgainMs = 50
 /** A detector that does not respond within this time may be down, and about to be replaced. */
 const answerMsMax = 250
@@ -51,10 +51,10 @@ export class WaitReports {
   #isAll = true
   #say: Say | undefined
   /** The detector that got the last report. */
-  #told: Say | undefined
+  #lastDetector: Say | undefined
   /** A report is scheduled or in flight, or the detector is being looked up. */
   #isBusy = false
-  #beat: Timer | undefined
+  #timer: Timer | undefined
 
   constructor(env: Env, own: OwnDetector, find: FindDetector) {
     this.#env = env
@@ -87,7 +87,7 @@ export class WaitReports {
   #soon(): void {
     if (this.#isBusy) return
     this.#isBusy = true
-    this.#beat?.cancel()
+    this.#timer?.cancel()
     this.#env.defer(this.#report)
   }
 
@@ -97,9 +97,9 @@ export class WaitReports {
     if (this.#open.size === 0 && this.#ended.length === 0) {
       this.#isBusy = false
     } else if (this.#own.firstRegion !== undefined) {
-      this.#tell(this.#sayHere)
+      this.#sendReport(this.#sayHere)
     } else if (this.#say !== undefined) {
-      this.#tell(this.#say)
+      this.#sendReport(this.#say)
     } else {
       this.#find(found => {
         if (found === undefined) return this.#lookAgain()
@@ -114,22 +114,22 @@ export class WaitReports {
     done(answer.ok ? answer.value : undefined)
   }
 
-  #tell(say: Say): void {
-    if (say !== this.#told) this.#startOver()
-    this.#told = say
+  #sendReport(say: Say): void {
+    if (say !== this.#lastDetector) this.#startOver()
+    this.#lastDetector = say
     const reports = this.#began.splice(0, waitsPerReport).filter(report => this.#open.has(report))
     const [isAll, ended] = [this.#isAll, this.#ended.splice(0, waitsPerReport)]
     this.#isAll = false
     for (const report of reports) this.#known.add(report)
     say({ isAll, began: reports.map(({ wait }) => wait), ended }, answer => {
       if (answer === undefined) {
-        this.#say = this.#told = undefined
+        this.#say = this.#lastDetector = undefined
         return this.#lookAgain()
       }
       this.#isBusy = false
       for (const { at, chain } of answer.deadlocks) this.#refuse(reports[at], chain)
       if (this.#began.length + this.#ended.length > 0) this.#soon()
-      else this.#beat = this.#env.setTimer(beatMs, () => { this.#soon() })
+      else this.#timer = this.#env.setTimer(reportIntervalMs, () => { this.#soon() })
     })
   }
 

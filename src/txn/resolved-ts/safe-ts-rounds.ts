@@ -39,7 +39,7 @@ interface Stream {
   readonly changes: Map<RegionId, SafeTsChange>
 }
 
-interface Told {
+interface Announced {
   readonly led: LedRegion
   change: SafeTsChange
   /** The peers that receive the region's updates. */
@@ -69,7 +69,7 @@ interface Measured {
 export class SafeTsRounds implements RegionObserver {
   readonly #ports: SafeTsPorts
   readonly #streams = new Map<StoreId, Stream>()
-  readonly #told = new Map<RegionId, Told>()
+  readonly #announced = new Map<RegionId, Announced>()
   /** The store-wide safe timestamp, which applies to all open regions. */
   #closedTs = tsZero
   /** The ids of the stores that did not respond in the last round, joined for comparison. */
@@ -98,24 +98,24 @@ export class SafeTsRounds implements RegionObserver {
   onLeading(region: Region): void {
     const led = this.#ports.resolved.get(region.regionId)!
     const claim = { regionId: region.regionId, term: led.term, version: 0, index: 0, ts: tsZero, isOpen: false }
-    this.#told.set(region.regionId, { led, change: claim, peers: region.peers, doubts: undefined })
-    this.#tell(region.peers, claim)
+    this.#announced.set(region.regionId, { led, change: claim, peers: region.peers, doubts: undefined })
+    this.#announce(region.peers, claim)
   }
 
   onFollowing(regionId: RegionId): void {
-    const told = this.#told.get(regionId)
-    if (told === undefined) return
-    this.#hold(told)
-    this.#told.delete(regionId)
+    const announced = this.#announced.get(regionId)
+    if (announced === undefined) return
+    this.#hold(announced)
+    this.#announced.delete(regionId)
   }
 
   /** A new member needs the region's state. A removed one may keep its replica for long without updates, so its timestamp is frozen. */
   onMembers({ regionId, peers }: Region): void {
-    const told = this.#told.get(regionId)
-    if (told === undefined) return
-    this.#tell(told.peers.filter(({ storeId }) => peerOnStore({ peers }, storeId) === undefined), this.#closed(told.change))
-    told.peers = peers
-    this.#tell(peers, told.change)
+    const announced = this.#announced.get(regionId)
+    if (announced === undefined) return
+    this.#announce(announced.peers.filter(({ storeId }) => peerOnStore({ peers }, storeId) === undefined), this.#closed(announced.change))
+    announced.peers = peers
+    this.#announce(peers, announced.change)
   }
 
   /** Freezes a region at its current safe timestamp, so that it no longer follows the store-wide one. */
@@ -123,7 +123,7 @@ export class SafeTsRounds implements RegionObserver {
     return change.isOpen ? { ...change, ts: this.#closedTs, isOpen: false } : change
   }
 
-  #tell(peers: readonly PeerRef[], change: SafeTsChange): void {
+  #announce(peers: readonly PeerRef[], change: SafeTsChange): void {
     for (const { storeId } of peers) {
       let stream = this.#streams.get(storeId)
       if (stream === undefined) this.#streams.set(storeId, stream = { sequence: 0, isNew: true, isHeard: true, changes: new Map() })
@@ -132,17 +132,17 @@ export class SafeTsRounds implements RegionObserver {
   }
 
   /** Freezes an open region's safe timestamp, and notifies its peers. */
-  #hold(told: Told): void {
-    if (!told.change.isOpen) return
-    told.change = this.#closed(told.change)
-    this.#tell(told.led.region.peers, told.change)
+  #hold(announced: Announced): void {
+    if (!announced.change.isOpen) return
+    announced.change = this.#closed(announced.change)
+    this.#announce(announced.led.region.peers, announced.change)
   }
 
   // --- rounds ------------------------------------------------------------------------------------------------------
 
   #round(): void {
     const { timestamps, resolved } = this.#ports
-    if (this.#told.size === 0 && this.#streams.size === 0) return
+    if (this.#announced.size === 0 && this.#streams.size === 0) return
     this.#isBusy = true
     timestamps.fresh(now => {
       if (now === undefined) {
@@ -198,51 +198,51 @@ export class SafeTsRounds implements RegionObserver {
     if (isAll) {
       stream.isNew = false
       stream.changes.clear()
-      for (const { led, change } of this.#told.values()) {
+      for (const { led, change } of this.#announced.values()) {
         if (peerOnStore(led.region, storeId) !== undefined) stream.changes.set(change.regionId, change)
       }
     }
     const changes = stream.changes.size <= changesMax ? [...stream.changes.values()] : [...stream.changes.values()].slice(0, changesMax)
     for (const { regionId } of changes) {
       stream.changes.delete(regionId)
-      this.#told.get(regionId)?.doubts?.delete(storeId)
+      this.#announced.get(regionId)?.doubts?.delete(storeId)
     }
     return { sequence: ++stream.sequence, isAll, closedTs: stream.changes.size === 0 ? this.#closedTs : tsZero, changes }
   }
 
   /** Records that a store did not confirm this leader. The region is resent each round, because its replica may not exist there yet. */
   #doubt(storeId: StoreId, regionId: RegionId): void {
-    const told = this.#told.get(regionId)
-    if (told === undefined || peerOnStore(told, storeId) === undefined) return
-    told.doubts ??= new Set()
-    told.doubts.add(storeId)
-    this.#streams.get(storeId)?.changes.set(regionId, told.change)
-    this.#ports.resolved.moving.add(told.led)
+    const announced = this.#announced.get(regionId)
+    if (announced === undefined || peerOnStore(announced, storeId) === undefined) return
+    announced.doubts ??= new Set()
+    announced.doubts.add(storeId)
+    this.#streams.get(storeId)?.changes.set(regionId, announced.change)
+    this.#ports.resolved.moving.add(announced.led)
   }
 
   #conclude(now: Ts, measured: readonly Measured[], answered: ReadonlySet<StoreId>): void {
     const { resolved, safe, storeId: own } = this.#ports
     // A store that has not been sent this leadership could not have disputed it, so its response does not count.
-    const isUntold = (storeId: StoreId, id: RegionId): boolean => storeId !== own && this.#streams.get(storeId)?.changes.has(id) !== false
-    const isAgreed = ({ led: { region: { regionId, peers } }, doubts }: Told): boolean =>
-      haveMajority(peers, ({ storeId }) => answered.has(storeId) && doubts?.has(storeId) !== true && !isUntold(storeId, regionId))
+    const isUnsent = (storeId: StoreId, id: RegionId): boolean => storeId !== own && this.#streams.get(storeId)?.changes.has(id) !== false
+    const isAgreed = ({ led: { region: { regionId, peers } }, doubts }: Announced): boolean =>
+      haveMajority(peers, ({ storeId }) => answered.has(storeId) && doubts?.has(storeId) !== true && !isUnsent(storeId, regionId))
     const silent = [...this.#streams.keys()].filter(storeId => !answered.has(storeId)).sort((left, right) => left - right).join()
     const isSame = silent === this.#silent
     this.#silent = silent
     const looked = new Set(measured.map(({ led }) => led))
     // Unchanged regions stay confirmed, unless the set of silent stores has changed or a store disputes them.
     for (const led of isSame ? resolved.moving : resolved.all) {
-      const told = looked.has(led) ? undefined : this.#told.get(led.region.regionId)
-      if (told?.change.isOpen !== true || isAgreed(told)) continue
-      this.#hold(told)
+      const announced = looked.has(led) ? undefined : this.#announced.get(led.region.regionId)
+      if (announced?.change.isOpen !== true || isAgreed(announced)) continue
+      this.#hold(announced)
       resolved.moving.add(led)
     }
     for (const one of measured) {
-      const told = this.#told.get(one.led.region.regionId)
-      if (told?.led !== one.led) continue
-      if (one.ts !== undefined && isAgreed(told)) this.#advance(told, one, now)
+      const announced = this.#announced.get(one.led.region.regionId)
+      if (announced?.led !== one.led) continue
+      if (one.ts !== undefined && isAgreed(announced)) this.#advance(announced, one, now)
       else {
-        this.#hold(told)
+        this.#hold(announced)
         resolved.moving.add(one.led)
       }
     }
@@ -251,18 +251,18 @@ export class SafeTsRounds implements RegionObserver {
     if (stream !== undefined && !safe.learn(this.#next(own, stream), own).ok) stream.isNew = true
   }
 
-  #advance(told: Told, { led, version, index, ts, isLocked }: Measured, now: Ts): void {
-    const { change } = told
+  #advance(announced: Announced, { led, version, index, ts, isLocked }: Measured, now: Ts): void {
+    const { change } = announced
     const isOpen = ts === now && !isLocked
     const known = change.isOpen ? this.#closedTs : change.ts
     if (!isOpen) this.#ports.resolved.moving.add(led)
     if (version === change.version && (isOpen ? change.isOpen && change.index === index : ts! <= known)) {
       // The region has not advanced, so it must not follow the store-wide timestamp.
-      if (!isOpen) this.#hold(told)
+      if (!isOpen) this.#hold(announced)
       return
     }
-    told.change = { ...change, version, index, ts: ts!, isOpen }
-    this.#tell(led.region.peers, told.change)
+    announced.change = { ...change, version, index, ts: ts!, isOpen }
+    this.#announce(led.region.peers, announced.change)
   }
 
   // --- status -- ---------------------------------------------------------------------------------------------------
@@ -272,7 +272,7 @@ export class SafeTsRounds implements RegionObserver {
     let resolvedTs = this.#closedTs
     let oldest: LedRegion | undefined
     for (const led of [...this.#ports.resolved.moving, ...this.#measured.map(one => one.led)]) {
-      const change = this.#told.get(led.region.regionId)?.change
+      const change = this.#announced.get(led.region.regionId)?.change
       if (change === undefined || change.isOpen || change.ts >= resolvedTs) continue
       resolvedTs = change.ts
       oldest = led
@@ -284,7 +284,7 @@ export class SafeTsRounds implements RegionObserver {
 
   /** The age of a timestamp by PD's clock, extrapolated while PD is unreachable. 0 if it is unknown or this store leads nothing. */
   secondsSince(ts: Ts): number {
-    if (ts === tsZero || this.#now === tsZero || this.#told.size === 0) return 0
+    if (ts === tsZero || this.#now === tsZero || this.#announced.size === 0) return 0
     return Math.max(0, Number((this.#now - ts) >> 18n) + this.#ports.env.clock.monotonicMs() - this.#nowAtMs) / 1_000
   }
 

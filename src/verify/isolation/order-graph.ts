@@ -19,18 +19,18 @@ export class OrderGraph {
 
   /** A short cycle from each strongly connected component, using only edges with these reasons. */
   cycles(reasons: ReadonlySet<Reason>, max: number): readonly Cycle[] {
-    return this.#knots(reasons).slice(0, max).map(knot => this.#shortest(new Set(knot), reasons))
+    return this.#components(reasons).slice(0, max).map(component => this.#shortest(new Set(component), reasons))
   }
 
   /** Strongly connected components of more than one point (Tarjan), without recursion. */
-  #knots(reasons: ReadonlySet<Reason>): number[][] {
+  #components(reasons: ReadonlySet<Reason>): number[][] {
     const count = this.#edges.length
     const index = new Int32Array(count).fill(-1)
     const low = new Int32Array(count)
     const next = new Int32Array(count)
     const isOpen = new Uint8Array(count)
     const open: number[] = []
-    const knots: number[][] = []
+    const components: number[][] = []
     let seen = 0
     for (let root = 0; root < count; root++) {
       if (index[root] !== -1) continue
@@ -53,30 +53,30 @@ export class OrderGraph {
         const above = way.at(-1)
         if (above !== undefined) low[above] = Math.min(low[above]!, low[at]!)
         if (low[at] !== index[at]) continue
-        const knot = open.splice(open.lastIndexOf(at))
-        for (const one of knot) isOpen[one] = 0
-        if (knot.length > 1) knots.push(knot)
+        const component = open.splice(open.lastIndexOf(at))
+        for (const one of component) isOpen[one] = 0
+        if (component.length > 1) components.push(component)
       }
     }
-    return knots
+    return components
   }
 
   /** The shortest cycle found by breadth-first searches from some of the component's points. */
-  #shortest(knot: ReadonlySet<number>, reasons: ReadonlySet<Reason>): Cycle {
+  #shortest(component: ReadonlySet<number>, reasons: ReadonlySet<Reason>): Cycle {
     let best: Cycle = []
-    for (const start of [...knot].slice(0, 50)) {
-      const found = this.#wayBack(start, knot, reasons)
+    for (const start of [...component].slice(0, 50)) {
+      const found = this.#wayBack(start, component, reasons)
       if (best.length === 0 || (found.length > 0 && found.length < best.length)) best = found
     }
     return best
   }
 
-  #wayBack(start: number, knot: ReadonlySet<number>, reasons: ReadonlySet<Reason>): Cycle {
+  #wayBack(start: number, component: ReadonlySet<number>, reasons: ReadonlySet<Reason>): Cycle {
     const cameBy = new Map<number, { readonly from: number; readonly edge: Edge }>()
     const open = [start]
     for (let at = open.shift(); at !== undefined; at = open.shift()) {
       for (const edge of this.#edges[at]!) {
-        if (!reasons.has(edge.reason) || !knot.has(edge.to) || cameBy.has(edge.to)) continue
+        if (!reasons.has(edge.reason) || !component.has(edge.to) || cameBy.has(edge.to)) continue
         cameBy.set(edge.to, { from: at, edge })
         if (edge.to !== start) open.push(edge.to)
         else return unwind(cameBy, start)

@@ -20,9 +20,9 @@ const textOf = ({ key, value, commitTs }: Version): string =>
  * @param collectedTs  versions at or below it may have been garbage-collected
  */
 export function checkWatch(
-  told: readonly DeliveredChange[], stored: readonly StoredVersion[], fromTs: bigint, collectedTs = 0n,
+  delivered: readonly DeliveredChange[], stored: readonly StoredVersion[], fromTs: bigint, collectedTs = 0n,
 ): readonly Finding[] {
-  const heard = told.map(({ key, value, commitTs }) => ({ key: fromUtf8(key), value: value && fromUtf8(value), commitTs }))
+  const heard = delivered.map(({ key, value, commitTs }) => ({ key: fromUtf8(key), value: value && fromUtf8(value), commitTs }))
   const findings: Finding[] = []
   const say = (kind: string, text: string): void => { findings.push({ kind, text: `${kind}: ${text}` }) }
   for (let at = 1; at < heard.length; at++) {

@@ -58,7 +58,7 @@ class Search {
   readonly #values: RegisterValue[] = [null]
   readonly #numbers = new Map<string, number>()
   /** Per value, the number of unplaced operations that require it. */
-  readonly #seers: number[] = []
+  readonly #readersLeft: number[] = []
   readonly #seen = new Set<number>()
   readonly #limits: SearchLimits
   /** A failed compare-and-swap did not report the value it found, so it may have seen any write. */
@@ -114,7 +114,7 @@ class Search {
       tail.next = item
       tail = item
       if (item.end !== Infinity) this.#left++
-      if (item.expect !== none) this.#seers[item.expect] = (this.#seers[item.expect] ?? 0) + 1
+      if (item.expect !== none) this.#readersLeft[item.expect] = (this.#readersLeft[item.expect] ?? 0) + 1
     }
   }
 
@@ -219,7 +219,7 @@ class Search {
   }
 
   #mayBeSeen(item: Item): boolean {
-    return this.#hasBlindRefusal || (this.#seers[item.put] ?? 0) > (item.expect === item.put ? 1 : 0)
+    return this.#hasBlindRefusal || (this.#readersLeft[item.put] ?? 0) > (item.expect === item.put ? 1 : 0)
   }
 
   #place(item: Item): Item[] {
@@ -243,7 +243,7 @@ class Search {
     if (item.previous !== undefined) item.previous.next = item.next
     if (item.next !== undefined) item.next.previous = item.previous
     if (item.end !== Infinity) this.#left--
-    if (item.expect !== none) this.#seers[item.expect]!--
+    if (item.expect !== none) this.#readersLeft[item.expect]!--
     this.#high = (this.#high ^ item.hashHigh) >>> 0
     this.#low ^= item.hashLow
     this.#placedCount++
@@ -256,7 +256,7 @@ class Search {
       if (item.previous !== undefined) item.previous.next = item
       if (item.next !== undefined) item.next.previous = item
       if (item.end !== Infinity) this.#left++
-      if (item.expect !== none) this.#seers[item.expect]!++
+      if (item.expect !== none) this.#readersLeft[item.expect]!++
       this.#placedCount--
     }
   }

@@ -102,7 +102,7 @@ export class Txn implements CheckedTxn {
   async #prewrite(keys: readonly string[], primary: string): Promise<Fate | undefined> {
     const { mode } = this.options
     const isCalculated = mode !== '2pc'
-    const told = { commitTs: tsZero, isPlain: mode !== 'async', onePcTs: tsZero, triedOnePc: false }
+    const prewritten = { commitTs: tsZero, isPlain: mode !== 'async', onePcTs: tsZero, triedOnePc: false }
     let mayBeDone = false
     try {
       const minCommitTs = tsNext(isCalculated ? await this.tools.now() : this.startTs)
@@ -112,13 +112,13 @@ export class Txn implements CheckedTxn {
         const refused: string[] = []
         await this.tools.regions.each(open, {
           name: 'KvPrewrite', isRead: false, before: part => {
-            if (!told.triedOnePc || part.length === keys.length) return
+            if (!prewritten.triedOnePc || part.length === keys.length) return
             mayBeDone = true
             throw new TxnFailed('the region was cut under a commit in one phase')
           },
           request: (part, isAgain) => {
             const tryOnePc = mode === '1pc' && part.length === keys.length
-            told.triedOnePc ||= tryOnePc
+            prewritten.triedOnePc ||= tryOnePc
             mayBeDone ||= isCalculated && isAgain
             return this.#prewriteRequest(part, { keys, primary, minCommitTs, tryOnePc, isAgain })
           },
@@ -128,9 +128,9 @@ export class Txn implements CheckedTxn {
             refused.push(...answer.part)
             return []
           }
-          told.isPlain ||= answer.value.minCommitTs === tsZero
-          told.commitTs = laterTs(told.commitTs, answer.value.minCommitTs)
-          told.onePcTs = laterTs(told.onePcTs, answer.value.onePcCommitTs)
+          prewritten.isPlain ||= answer.value.minCommitTs === tsZero
+          prewritten.commitTs = laterTs(prewritten.commitTs, answer.value.minCommitTs)
+          prewritten.onePcTs = laterTs(prewritten.onePcTs, answer.value.onePcCommitTs)
           return []
         })
         if (errors.length > 0) await this.#outwait(locksOf(errors), since, refused.length < keys.length)
@@ -142,8 +142,8 @@ export class Txn implements CheckedTxn {
       const isOpen = isCalculated && (mayBeDone || (error instanceof KarstError && error.isUndetermined))
       return isOpen ? unknown(error.message) : failed(error.message)
     }
-    if (told.onePcTs !== tsZero) return committed(told.onePcTs)
-    return told.isPlain ? undefined : committed(told.commitTs)
+    if (prewritten.onePcTs !== tsZero) return committed(prewritten.onePcTs)
+    return prewritten.isPlain ? undefined : committed(prewritten.commitTs)
   }
 
   /**

@@ -43,13 +43,13 @@ export function heatMatrix(history: HeatHistory, tree: RegionTree, window: HeatW
 /** Each row has the same number of current regions. Any spare rows show borders that merges have removed. */
 function bordersOf(tree: RegionTree, columns: readonly HeatColumn[], { start, end, rowsMax }: HeatWindow): readonly string[] {
   const present = new Set([start, ...tree.sample(start, end, rowsMax).slice(1).map(({ first }) => first.start)])
-  const room = rowsMax - present.size
+  const rowsLeft = rowsMax - present.size
   const past = new Set<string>()
-  for (const column of room > 0 ? columns : []) {
+  for (const column of rowsLeft > 0 ? columns : []) {
     const inside = column.starts.slice(column.spanAt(start) + 1, column.spanAt(end) + 1)
     for (const key of thinned(inside, rowsMax)) if (key !== end && !present.has(key)) past.add(key)
   }
-  return [...present, ...thinned([...past].sort(), room), end].sort()
+  return [...present, ...thinned([...past].sort(), rowsLeft), end].sort()
 }
 
 const thinned = (keys: readonly string[], length: number): readonly string[] =>

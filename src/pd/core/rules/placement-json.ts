@@ -82,7 +82,7 @@ class Fields {
 
   only(allowed: readonly string[]): void {
     for (const key of Object.keys(this.#value)) {
-      if (!allowed.includes(key)) this.wrong(`unknown field ${told(key)}; the fields are ${allowed.join(', ')}`)
+      if (!allowed.includes(key)) this.wrong(`unknown field ${describe(key)}; the fields are ${allowed.join(', ')}`)
     }
   }
 
@@ -90,7 +90,7 @@ class Fields {
     const value = this.#value[key] ?? ''
     if (value === '' && !isNeeded) return ''
     if (typeof value === 'string' && pattern.test(value) && value.length <= ruleLimits.textLengthMax) return value
-    this.wrong(`${key} must be a string of 1 to ${ruleLimits.textLengthMax} characters (${allowed}), not ${told(this.#value[key])}`)
+    this.wrong(`${key} must be a string of 1 to ${ruleLimits.textLengthMax} characters (${allowed}), not ${describe(this.#value[key])}`)
     return ''
   }
 
@@ -99,26 +99,26 @@ class Fields {
     const isRight = Array.isArray(value) && value.length <= most
       && value.every(one => typeof one === 'string' && labelPattern.test(one) && one.length <= ruleLimits.textLengthMax)
     if (isRight && new Set(value).size === value.length) return value as string[]
-    this.wrong(`${key} must be a list of up to ${most} distinct strings (${labels.allowed}), not ${told(value)}`)
+    this.wrong(`${key} must be a list of up to ${most} distinct strings (${labels.allowed}), not ${describe(value)}`)
     return []
   }
 
   whole(key: string, least: number, most: number, otherwise?: number): number {
     const value = this.#value[key] ?? otherwise
     if (typeof value === 'number' && Number.isInteger(value) && value >= least && value <= most) return value
-    this.wrong(`${key} must be a whole number from ${least} to ${most}, not ${told(value)}`)
+    this.wrong(`${key} must be a whole number from ${least} to ${most}, not ${describe(value)}`)
     return least
   }
 
   flag(key: string): boolean {
     const value = this.#value[key] ?? false
-    if (typeof value !== 'boolean') this.wrong(`${key} must be true or false, not ${told(value)}`)
+    if (typeof value !== 'boolean') this.wrong(`${key} must be true or false, not ${describe(value)}`)
     return value === true
   }
 
   choice<T extends string>(key: string, choices: readonly T[]): T {
     const found = choices.find(one => one === this.#value[key])
-    if (found === undefined) this.wrong(`${key} must be one of ${choices.join(', ')}, not ${told(this.#value[key])}`)
+    if (found === undefined) this.wrong(`${key} must be one of ${choices.join(', ')}, not ${describe(this.#value[key])}`)
     return found ?? choices[0]!
   }
 
@@ -127,19 +127,19 @@ class Fields {
     const value = this.#value[key] ?? ''
     const bytes = typeof value === 'string' ? fromHex(value) : undefined
     const mistake = bytes === undefined ? 'it is not hex' : bytes.length === 0 ? undefined : validateBoundary(bytes, true)
-    if (mistake !== undefined) this.wrong(`${key} must be a region boundary in hex, as PD lists it, not ${told(value)}: ${mistake}`)
+    if (mistake !== undefined) this.wrong(`${key} must be a region boundary in hex, as PD lists it, not ${describe(value)}: ${mistake}`)
     return bytes === undefined ? '' : keyText(bytes)
   }
 
   list(key: string, most: number): readonly Readonly<Record<string, unknown>>[] {
     const value = this.#value[key] ?? []
     if (Array.isArray(value) && value.length <= most && value.every(isObject)) return value
-    this.wrong(`${key} must be a list of up to ${most} objects, not ${told(value)}`)
+    this.wrong(`${key} must be a list of up to ${most} objects, not ${describe(value)}`)
     return []
   }
 }
 
-function told(value: unknown): string {
+function describe(value: unknown): string {
   const text = value === undefined ? 'nothing' : JSON.stringify(value)
   return text.length > 80 ? `${text.substring(0, 80)}…` : text
 }
@@ -215,7 +215,7 @@ function actionOf({ action, ...value }: Readonly<Record<string, unknown>>, mista
 
 function changesOf(value: unknown, mistakes: string[]): readonly PlacementChange[] {
   if (!isObject(value)) {
-    mistakes.push(`a rule or a group of rules must be an object, not ${told(value)}`)
+    mistakes.push(`a rule or a group of rules must be an object, not ${describe(value)}`)
     return []
   }
   if ('action' in value) return [actionOf(value, mistakes)]
@@ -223,7 +223,7 @@ function changesOf(value: unknown, mistakes: string[]): readonly PlacementChange
   return [{ kind: 'putRule', rule: ruleOf(value, undefined, mistakes) }]
 }
 
-const mistakesTold = 10
+const mistakesShownMax = 10
 
 /**
  * Parses placement JSON: a rule, a group with all its rules (which replace the group's current ones), a batch operation, or a
@@ -237,8 +237,8 @@ export function parsePlacement(text: string): Result<readonly PlacementChange[],
   const changes = (Array.isArray(value) ? value : [value]).flatMap(one => changesOf(one, mistakes))
   if (changes.length === 0 && mistakes.length === 0) mistakes.push('the input contains no rule')
   if (mistakes.length === 0) return ok(changes)
-  const more = mistakes.length > mistakesTold ? `; and ${mistakes.length - mistakesTold} more` : ''
-  return err(`${mistakes.slice(0, mistakesTold).join('; ')}${more}`)
+  const more = mistakes.length > mistakesShownMax ? `; and ${mistakes.length - mistakesShownMax} more` : ''
+  return err(`${mistakes.slice(0, mistakesShownMax).join('; ')}${more}`)
 }
 
 /** Identifies the JSON of all rules. It is never 0. */

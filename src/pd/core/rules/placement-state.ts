@@ -15,7 +15,7 @@ export type PlacementChange =
   | { readonly kind: 'removeGroup'; readonly id: string }
 
 const changeKinds = ['putRule', 'removeRule', 'putGroup', 'removeGroup'] as const satisfies readonly PlacementChange['kind'][]
-const nobody: ReplicationDefaults = { maxReplicas: 0, locationLabels: [], isolationLevel: '' }
+const noDefaults: ReplicationDefaults = { maxReplicas: 0, locationLabels: [], isolationLevel: '' }
 /** A rule's unique key. Display names (`ruleName`) can collide. */
 const keyOf = ({ group, id }: Pick<PlacementRule, 'group' | 'id'>): string => `${group}\n${id}`
 const defaultKey = keyOf({ group: defaultGroup, id: defaultRuleId })
@@ -72,7 +72,7 @@ export class PlacementState {
     next.write(writer)
     const bytes = writer.finish().length
     if (bytes > stateBytesMax) return err({ kind: 'LimitExceeded', limit: 'stateBytesMax', actual: bytes, max: stateBytesMax })
-    const layout = Layout.of(next.effective(nobody), groups)
+    const layout = Layout.of(next.effective(noDefaults), groups)
     const mistake = layout.ok ? layout.value.excess() : layout.error
     return mistake === undefined ? ok(next) : err({ kind: 'InvalidArgument', reason: `with these rules ${mistake}` })
   }

@@ -30,9 +30,9 @@ export const status: Handler = ({ tree, leader }) => {
 /** 0 if a store has not reported one. It is rounded down to a millisecond, so that parsing it as a double cannot round it up. */
 function resolvedTs({ leader: { liveness }, tree, node }: Call): Ts {
   // Stores without leaders are ignored. A dead store's last report counts until other stores lead its regions.
-  const told = node.server.liveStores().filter(({ storeId }) => tree.countsOf(storeId).leaders > 0)
+  const resolvedMs = node.server.liveStores().filter(({ storeId }) => tree.countsOf(storeId).leaders > 0)
     .map(({ storeId }) => physicalOf(liveness.statsOf(storeId)?.resolvedTs ?? tsZero))
-  return told.length === 0 || told.includes(0) ? tsZero : composeTs(Math.min(...told) - 1, 0)
+  return resolvedMs.length === 0 || resolvedMs.includes(0) ? tsZero : composeTs(Math.min(...resolvedMs) - 1, 0)
 }
 
 export const minResolvedTs: Handler = call => {
