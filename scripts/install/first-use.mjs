@@ -17,7 +17,7 @@ export { SetupError }
 const require = createRequire(import.meta.url)
 
 /** The addon uses only Node-API, so one build serves every Node version. Another RocksDB version needs its own. */
-const addonName = () =>
+export const addonName = () =>
   `karst-${manifest.version}-${hashOf(addonSources(), process.platform, process.arch, ...rocksdbLibraries()).substring(0, 16)}.node`
 
 /** The transpiled copy links to this installation's dependencies, so the installation's path is part of its name. */

@@ -1,31 +1,51 @@
 // @ts-check
-// Runs clang-tidy, with the checks of .clang-tidy, on each C++ file that is not exempt.
+// Usage: native.mjs [WORDS…]    the words select the files whose path contains one of them
+// Runs clang-tidy, with the checks of .clang-tidy, on the C++ files that are not exempt. They are checked together, as in the unity
+// build, so that the headers of RocksDB and the standard library are parsed and searched once.
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
-import { availableParallelism } from 'node:os'
+import { availableParallelism, tmpdir } from 'node:os'
 import { basename, dirname, join } from 'node:path'
 import { filesBelow } from '../install/files.mjs'
 import { packageRoot } from '../install/package-root.mjs'
 import { hasCommand } from '../install/system-packages.mjs'
+import { unityUnits } from '../install/unity-units.mjs'
 import { exempt } from './exempt.mjs'
 
-const files = filesBelow('native').filter(path => /\.(cc|h)$/.test(path) && !exempt.includes(basename(path)))
+const words = process.argv.slice(2)
+const files = filesBelow('native').filter(path => /\.(cc|h)$/.test(path) && !exempt.includes(basename(path))
+  && (words.length === 0 || words.some(word => path.includes(word))))
 const includes = [
   dirname(createRequire(import.meta.url).resolve('node-addon-api')), join(process.execPath, '../../include/node'), '/usr/include/node',
 ]
 const flags = ['-x', 'c++', '-std=c++17', '-Wno-pragma-once-outside-header', '-DNAPI_VERSION=8', '-DNAPI_DISABLE_CPP_EXCEPTIONS',
-  ...includes.flatMap(folder => ['-isystem', folder])]
+  ...includes.flatMap(folder => ['-isystem', folder]),
+  // The analyzer's budget for one function. With the default of 225,000 it takes minutes.
+  '-Xclang', '-analyzer-config', '-Xclang', 'max-nodes=50000']
 
 if (!hasCommand('clang-tidy')) {
   console.error('clang-tidy is not installed. Run this as root: apt-get install clang-tidy')
   process.exit(1)
 }
-const waiting = [...files]
+const folder = mkdtempSync(join(tmpdir(), 'karst-lint-'))
+process.on('exit', () => { rmSync(folder, { recursive: true }) })
+
+const sources = files.filter(path => path.endsWith('.cc')).map(path => ({ path, text: readFileSync(join(packageRoot, path), 'utf8') }))
+const units = unityUnits(sources, 1).map((paths, index) => {
+  // The static analyzer follows includes of .cc files only from a file with this name.
+  const unit = join(folder, `UnifiedSource${index}.cc`)
+  writeFileSync(unit, paths.map(path => `#include "${join(packageRoot, path)}"  // NOLINT(bugprone-suspicious-include)\n`).join(''))
+  return unit
+})
+// The analyzer reaches a header's functions only through their callers, so a header without a .cc file is checked by itself.
+const waiting = [...files.filter(path => path.endsWith('.h') && !files.includes(path.replace(/h$/, 'cc'))), ...units]
+const options = ['--quiet', '--config-file=.clang-tidy', `--header-filter=/(${files.map(path => basename(path)).join('|')})$`]
 let hasFailed = false
 await Promise.all(Array.from({ length: availableParallelism() }, async () => {
   for (let file = waiting.pop(); file !== undefined; file = waiting.pop()) {
-    const [status] = await once(spawn('clang-tidy', ['--quiet', file, '--', ...flags], { cwd: packageRoot, stdio: 'inherit' }), 'exit')
+    const [status] = await once(spawn('clang-tidy', [...options, file, '--', ...flags], { cwd: packageRoot, stdio: 'inherit' }), 'exit')
     hasFailed ||= status !== 0
   }
 }))

@@ -1,15 +1,17 @@
 // @ts-check
-// Usage: npm run check:install [-- CASE...] [-- --dir FOLDER]
+// Usage: npm run check:install [-- CASE...] [-- --dir FOLDER] [-- --reuse-addon]
 // Installs karst outside the checkout in each supported way, then runs the playground, `karst kv`, the library and `karst/sim` from it.
 // Tarballs are packed from the working tree; git URLs name the last commit. Run as root, it uses the account `nobody` as the
 // unprivileged user; otherwise the current user, with the installation made read-only where root would have installed it.
-// --dir keeps the npm cache and the compiled addon for the next run.
+// --dir keeps the npm cache and the compiled addon for the next run. --reuse-addon puts the checkout's addon into the user's cache, where a
+// package finds it only if its C++ sources are the same.
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { chmodSync, cpSync, existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { join, resolve } from 'node:path'
 import { parseArgs } from 'node:util'
+import { addonName, addonPath } from '../install/first-use.mjs'
 import { manifest, packageRoot } from '../install/package-root.mjs'
 import { SetupError } from '../install/setup-error.mjs'
 import { runScript, withProgress } from '../install/steps.mjs'
@@ -41,7 +43,7 @@ const clientBytesMax = 5_000_000
 const commandMsMax = 900_000
 const isRoot = process.getuid?.() === 0
 const nobody = 65_534
-const { values, positionals } = parseArgs({ options: { dir: { type: 'string' } }, allowPositionals: true })
+const { values, positionals } = parseArgs({ options: { dir: { type: 'string' }, 'reuse-addon': { type: 'boolean' } }, allowPositionals: true })
 // Not os.tmpdir(), which may be closed to other users.
 const top = values.dir === undefined ? mkdtempSync('/tmp/karst-install-') : resolve(values.dir)
 const baseEnv = Object.fromEntries(Object.entries(process.env)
@@ -163,6 +165,7 @@ await runScript(async () => {
   const unknown = positionals.find(name => !Object.hasOwn(cases, name))
   if (unknown !== undefined) throw new SetupError(`there is no case "${unknown}"; choose from ${Object.keys(cases).join(', ')}`)
   process.umask(0o022)
+  if (values['reuse-addon']) cpSync(addonPath(), join(top, 'home/.cache/karst', addonName()))
   giveToUser(join(top, 'home'))
   chmodSync(top, 0o755)
   for (const [name, how] of Object.entries(cases).filter(([name]) => positionals.length === 0 || positionals.includes(name))) {
