@@ -19,6 +19,7 @@ import type { HeatHistory } from './core/heat/heat-history.js'
 import { HeatRecorder } from './core/heat/heat-recorder.js'
 import { IdAllocator } from './core/id-allocator.js'
 import { Lockout } from './core/lockout.js'
+import type { Nodes } from './core/nodes.js'
 import { newPeersOf, manualPlan } from './core/operator-steps.js'
 import type { OperatorPlan } from './core/operator-steps.js'
 import type { Operators } from './core/operators.js'
@@ -111,7 +112,7 @@ export class Leadership {
     const { tree, liveness } = this
     this.scheduler = new ReplicaScheduler({
       env, config, tree, liveness, stores: () => state().stores, idBound: () => state().idBound, takeId: () => this.#takeId(),
-      hasJointMembers: () => hasFeature(state().features, 'jointMembers'),
+      nodes: () => state().nodes, hasJointMembers: () => hasFeature(state().features, 'jointMembers'),
       settings: () => state().scheduling, leadsNot: store => this.coordinator.leaderBar(store),
       onHeartbeat: (before, after) => {
         this.flows.onRegionHeartbeat(before, after)
@@ -122,7 +123,7 @@ export class Leadership {
     this.merger = new RegionMerger({
       env, config, tree, labels: this.labels, operators: this.operators, takeId: () => this.#takeId(),
       requestsOf: region => this.coordinator.cluster.heat.requestsOf(region) + this.flows.followerReadsOf(region),
-      isOverdue: store => liveness.isOverdue(store, this.#nowMs),
+      isOverdue: store => liveness.isOverdue(store, this.#nowMs), nodeOf: store => state().nodes.of(store),
       bounds: () => ({ ...liveness.splitSizes(), rules: this.placement.rules }),
       isPossible: () => hasFeature(state().features, 'jointMembers') && hasFeature(state().features, 'merge'),
     })
@@ -167,6 +168,7 @@ export class Leadership {
   }
 
   get operators(): Operators { return this.scheduler.operators }
+  get nodes(): Nodes { return this.#port.state().nodes }
   get tso(): TsoOracle { return this.#tso }
 
   /** Why the data that the cluster holds now rules out a new boundary at this engine key. */

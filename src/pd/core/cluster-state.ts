@@ -14,6 +14,7 @@ import type { EtcdProposal, PdCommand } from './commands.js'
 import { EpochHistory } from './epoch-history.js'
 import { EtcdState } from './etcd/etcd-state.js'
 import { GcState } from './gc-state.js'
+import { Nodes } from './nodes.js'
 import { priorityMin, readMember, readStore, writeMember, writeStore } from './records.js'
 import type { PdMember } from './records.js'
 import { PlacementState } from './rules/placement-state.js'
@@ -29,6 +30,7 @@ export type CommandResult = Result<number, RequestError>
  */
 const stateVersions = {
   first: 1, incarnations: 2, features: 3, rebuilt: 4, gc: 5, placement: 6, scheduling: 7, tuning: 8, epochs: 9, etcd: 10, priorities: 11,
+  threeNodes: 12,
 } as const
 /** One command takes at most this many ids. */
 export const idsPerCommandMax = 1 << 20
@@ -94,6 +96,9 @@ export class ClusterState {
   readonly scheduling = new SchedulingState()
   #placement = PlacementState.empty
   readonly #labels = new StoreLabels()
+  /** Set for good once the cluster has had three nodes. It needs the feature `nodes`, so that all members derive it at the same entry. */
+  #hadThreeNodes = false
+  #nodes: Nodes | undefined
 
   /**
    * Creates the state of a rebuilt PD.
@@ -120,6 +125,7 @@ export class ClusterState {
     if (hasFeature(parts.features, 'etcd')) state.etcd.history.compact(composeTs(parts.tsoBoundMs, 0))
     // The placement rules are lost. Pause scheduling, so that the default rule moves no replica before an operator has restored them.
     state.scheduling.apply({ kind: 'pause', name: everything }, state.#stores)
+    state.#regroup()
     return state
   }
 
@@ -135,6 +141,7 @@ export class ClusterState {
   /** The first region, as it was when the cluster was bootstrapped. */
   get firstRegion(): Region | undefined { return this.#bootstrap?.region }
   get stores(): ReadonlyMap<StoreId, StoreMeta> { return this.#stores }
+  get nodes(): Nodes { return this.#nodes ??= new Nodes(this.#stores.values(), this.#hadThreeNodes) }
   get members(): ReadonlyMap<number, PdMember> { return this.#members }
   get incarnations(): ReadonlyMap<StoreId, number> { return this.#incarnations }
   get awaitedMembers(): ReadonlyMap<number, number> { return this.#awaited }
@@ -193,6 +200,7 @@ export class ClusterState {
       case 'claimMember': return this.#applyClaimMember(command.token, command.member)
       case 'enableFeatures':
         this.#features |= command.features
+        this.#regroup()
         return ok(0)
       case 'gcBarrier': return this.gc.setBarrier(command.barrier, command.nowMs)
       case 'gcSafePoint': return this.gc.raise(command.safePoint, command.nowMs, command.foreignMs)
@@ -238,7 +246,14 @@ export class ClusterState {
     // A starting store always reports `up`, which must not override an administrator's decision.
     const known = this.#stores.get(store.storeId)
     this.#stores.set(store.storeId, { ...this.#labels.registered(store, known?.labels), state: known?.state ?? 'up' })
+    this.#regroup()
     return ok(0)
+  }
+
+  /** Call it after any change of a store or of the features. */
+  #regroup(): void {
+    this.#nodes = undefined
+    if (hasFeature(this.#features, 'nodes')) this.#hadThreeNodes = this.nodes.keepsVotersApart
   }
 
   /** Gives the store id to a new incarnation if it descends from the recorded one. An older copy of the data directory is rejected. */
@@ -281,6 +296,7 @@ export class ClusterState {
       if (twin !== undefined) return invalid(`address ${known.address} belongs to store ${twin.storeId} now`)
     }
     this.#stores.set(id, { ...known, state })
+    this.#regroup()
     if (state === 'tombstone') {
       this.#labels.forget(id)
       this.scheduling.forget(id)
@@ -293,6 +309,7 @@ export class ClusterState {
     if (known === undefined) return invalid(noStoreText(id, this.#stores.values()))
     if (known.state === 'tombstone') return invalid(`store ${id} is a tombstone`)
     this.#stores.set(id, this.#labels.changed(known, labels))
+    this.#regroup()
     return ok(0)
   }
 
@@ -338,7 +355,7 @@ export class ClusterState {
   /** @returns owned bytes; equal states give equal bytes */
   encode(): Uint8Array {
     const hasPlacement = !this.#placement.isEmpty || !this.#labels.isEmpty
-    const version = this.#priorities.size > 0 ? stateVersions.priorities
+    const version = this.#hadThreeNodes ? stateVersions.threeNodes : this.#priorities.size > 0 ? stateVersions.priorities
       : !this.etcd.isUntouched ? stateVersions.etcd : this.epochs.count > 0 ? stateVersions.epochs
       : !this.scheduling.tuning.isEmpty ? stateVersions.tuning : !this.scheduling.isUntouched ? stateVersions.scheduling
       : hasPlacement ? stateVersions.placement : !this.gc.isEmpty ? stateVersions.gc
@@ -384,6 +401,7 @@ export class ClusterState {
       writer.uint(priorities.length)
       for (const [id, priority] of priorities) writer.uint(id).uint(priority - priorityMin)
     }
+    if (version >= stateVersions.threeNodes) writer.u8(Number(this.#hadThreeNodes))
     return writer.finish()
   }
 
@@ -391,7 +409,7 @@ export class ClusterState {
   static decode(bytes: Uint8Array): ClusterState {
     const reader = new ByteReader(bytes, 'PD state', 'varint')
     const state = new ClusterState()
-    const version = reader.version(stateVersions.priorities)
+    const version = reader.version(stateVersions.threeNodes)
     state.#clusterId = reader.u64()
     state.#idBound = reader.uint()
     state.#tsoBoundMs = reader.uint()
@@ -432,6 +450,7 @@ export class ClusterState {
     for (let left = version >= stateVersions.priorities ? reader.uint() : 0; left > 0; left--) {
       state.#priorities.set(reader.uint(), reader.uint() + priorityMin)
     }
+    if (version >= stateVersions.threeNodes) state.#hadThreeNodes = reader.u8() === 1
     reader.end()
     return state
   }

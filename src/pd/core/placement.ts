@@ -1,13 +1,13 @@
 import type { PeerId, StoreId } from '../../common/ids.js'
-import { sharedLevels } from '../../common/labels.js'
 import { keepsVote } from '../../common/region.js'
 import type { PeerRef } from '../../common/region.js'
 import { assert } from '../../common/assert.js'
+import { secondVoterRefusal } from './nodes.js'
 import { peerViewOf } from './peer-view.js'
 import type { PeerView } from './peer-view.js'
 import type { RegionRecord } from './region-record.js'
 import { constraintsText, isTogether, matches } from './rules/constraints.js'
-import { fitRegion, labelsOf, leaderPenalty, nearnessOf } from './rules/fit.js'
+import { fitRegion, labelsOf, leaderPenalty, nearnessOf, sharedBy } from './rules/fit.js'
 import type { FitCase } from './rules/fit.js'
 import { Layout } from './rules/layout.js'
 import type { KeyRules } from './rules/layout.js'
@@ -15,6 +15,7 @@ import { defaultRule, ruleName } from './rules/rule.js'
 import type { ReplicationDefaults } from './rules/rule.js'
 import { violationsOf } from './rules/violations.js'
 import type { SpaceConfig } from './store-space.js'
+import { nodesIn } from './store-view.js'
 import type { StoreView } from './store-view.js'
 
 export type PlacementRules = Pick<Layout, 'at' | 'bordersIn' | 'places'>
@@ -56,6 +57,9 @@ export function moveRefusal(
 ): string | undefined {
   const { storeId, labels } = to.meta
   if (region.peers().some(peer => peer.peerId !== from.peerId && peer.storeId === storeId)) return `store ${storeId} has a replica already`
+  const peers = region.peers()
+  const refusal = secondVoterRefusal(nodesIn(stores), peers, peers.map(peer => peer.peerId === from.peerId ? { ...peer, storeId } : peer))
+  if (refusal !== undefined) return refusal
   const of = caseOf(region, stores, config)
   const moving = of.peers.find(view => view.peer.peerId === from.peerId)
   const served = fitRegion(of, region.leaderId).served
@@ -110,8 +114,7 @@ export function sharedLabels(
   store: StoreView, peers: readonly PeerRef[], stores: Stores, { locationLabels }: Pick<PlacementConfig, 'locationLabels'>,
   except: PeerId | 0 = 0,
 ): number {
-  const { labels } = store.meta
-  const near = (peer: PeerRef): number => sharedLevels(labels, stores.get(peer.storeId)?.meta.labels ?? {}, locationLabels)
+  const near = (peer: PeerRef): number => sharedBy(store, stores.get(peer.storeId), locationLabels)
   return peers.reduce((sum, peer) => peer.peerId === except ? sum : sum + near(peer), 0)
 }
 

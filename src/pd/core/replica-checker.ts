@@ -7,7 +7,7 @@ import { leaderText, rulesOf, sharedLabels } from './placement.js'
 import type { PlacementConfig, PlacementRules } from './placement.js'
 import type { RegionRecord } from './region-record.js'
 import { constraintsText, isTogether, matches } from './rules/constraints.js'
-import { fitRegion, labelsOf, leaderPenalty, nearnessOf, serves } from './rules/fit.js'
+import { fitRegion, labelsOf, leaderPenalty, nearnessOf, rivalsOf, serves } from './rules/fit.js'
 import type { FitCase, RegionFit } from './rules/fit.js'
 import { isVoting, ruleName } from './rules/rule.js'
 import type { PlacementRule } from './rules/rule.js'
@@ -190,12 +190,16 @@ function finishLearner(site: Site): ReplicaStep | undefined {
     return none(`the learner is catching up${since}`)
   }
   if (!learner.isHealthy) return none('the learner does not respond')
-  const leaving = mayReplace && voters.length >= rules.voters ? replaceable(learner, site) : undefined
+  // A voter on the learner's node has to lose its vote in the same change.
+  const rivals = rivalsOf(peer.storeId, voters, site.stores)
+  const candidates = superfluous(site).filter(view => rivals.length === 0 ? voters.length >= rules.voters : rivals.includes(view))
+  const leaving = mayReplace ? replaceable(learner, candidates, site) : undefined
   if (leaving !== undefined) {
     const reason = `the learner has caught up and replaces the replica on store ${leaving.peer.storeId}`
     const stays = serving(site, false).includes(leaving)
     return { kind: 'replacePeer', peer: leaving.peer, by: peer, reason, ...(stays && { stays: true }) }
   }
+  if (rivals.length > 0) return none(`the learner cannot replace the voter of its node, on store ${rivals[0]!.peer.storeId}, yet`)
   const healthy = voters.filter(view => view.isHealthy).length + 1
   if (healthy < majorityOf(voters.length + 1)) return none('a promotion would leave no healthy majority')
   return { kind: 'promoteLearner', peer, reason: 'the learner has caught up' }
@@ -214,11 +218,11 @@ function superfluous(site: Site): readonly PeerView[] {
 }
 
 /**
- * The first surplus voter that the learner can replace in one change, which avoids an extra voter and its larger quorum.
+ * The first of these surplus voters that the learner can replace in one change, which avoids an extra voter and its larger quorum.
  * @returns undefined if every replacement would leave no healthy majority
  */
-function replaceable(learner: PeerView, site: Site): PeerView | undefined {
-  return superfluous(site).find(leaving => {
+function replaceable(learner: PeerView, candidates: readonly PeerView[], site: Site): PeerView | undefined {
+  return candidates.find(leaving => {
     const next = [...site.voters.filter(view => view !== leaving), learner]
     return next.filter(view => view.isHealthy && !view.isPending).length >= majorityOf(next.length)
   })
@@ -291,8 +295,10 @@ function storeFor(at: number, site: Site, seen: Set<number>): StoreView | string
   const rule = rules[at]!
   const own = bestStore(rule, site, [...serving(site, true), ...serving(site, false)], fit.served[at]!)
   if (typeof own !== 'string') return own
+  const mayServe = (view: PeerView): boolean =>
+    serves(view, rule, stores) && (!isVoting(rule) || rivalsOf(view.peer.storeId, serving(site, true), stores).length === 0)
   for (const [other, views] of fit.served.entries()) {
-    if (seen.has(other) || !views.some(view => serves(view, rule, stores))) continue
+    if (seen.has(other) || !views.some(mayServe)) continue
     seen.add(other)
     const target = storeFor(other, site, seen)
     if (typeof target !== 'string') return target
@@ -312,11 +318,17 @@ function bestStore(rule: PlacementRule, site: Site, kept: readonly PeerView[], o
   let bestScore: readonly number[] = []
   let refusal: string | undefined
   const near = kept.map(({ peer }) => peer)
+  const voting = isVoting(rule) ? serving(site, true).filter(view => kept.includes(view)) : []
+  let isNodeTaken = false
   const apart = rule.isolationLevel === '' ? [] : ofRule.map(view => labelsOf(view, stores))
   for (const store of stores.values()) {
     const { storeId, labels } = store.meta
     if (store.meta.state !== 'up' || store.liveness !== 'up' || views.some(({ peer }) => peer.storeId === storeId)) continue
     if (!matches(labels, rule.constraints) || apart.some(other => isTogether(labels, other, rule))) continue
+    if (rivalsOf(storeId, voting, stores).length > 0) {
+      isNodeTaken = true
+      continue
+    }
     const why = storeRefusal(store, region, config, around)
     refusal ??= why
     if (why !== undefined) continue
@@ -327,19 +339,20 @@ function bestStore(rule: PlacementRule, site: Site, kept: readonly PeerView[], o
       bestScore = score
     }
   }
-  if (best === undefined) return refusal ?? noStoreText(rule)
+  if (best === undefined) return refusal ?? noStoreText(rule, isNodeTaken)
   const joining = around.joiningOn(best.meta.storeId)
   // Wait for the best store, because a replica on a worse one would only be moved again.
   return joining >= config.maxPendingPeers ? `store ${best.meta.storeId} is already receiving ${joining} other replicas` : best
 }
 
-function noStoreText(rule: PlacementRule): string {
+/** @param isNodeTaken  a store was passed over because its node has a voter */
+function noStoreText(rule: PlacementRule, isNodeTaken: boolean): string {
   const allowed = [
     ...rule.constraints.length === 0 ? [] : [`with ${constraintsText(rule.constraints)}`],
     ...rule.isolationLevel === '' ? [] : [`in another ${rule.isolationLevel}`],
   ]
   const where = allowed.length === 0 ? '' : ` ${allowed.join(', ')}`
-  return `no healthy store${where} is without a replica`
+  return `no healthy store${where} is ${isNodeTaken ? 'on a node without a voter: add a node' : 'without a replica'}`
 }
 
 /** The reason why a healthy store cannot take a replica of this region now. */

@@ -3,6 +3,7 @@ import { storeId } from '../../common/ids.js'
 import type { StoreId } from '../../common/ids.js'
 import { labelOf } from '../../common/labels.js'
 import type { Labels } from '../../common/labels.js'
+import { nodeLabel } from '../../common/nodes.js'
 import type { StoreMeta } from '../../wire/messages.js'
 import { readLabels, writeLabels } from './records.js'
 import { ruleLimits } from './rules/rule.js'
@@ -34,7 +35,9 @@ export function validateLabels(changes: Labels, before: Labels): string | undefi
 /** With `strictly-match-label`, a store must have every location label and no other. */
 export function validateStrictLabels(labels: Labels, locationLabels: readonly string[]): string | undefined {
   const missing = locationLabels.filter(name => labelOf(labels, name) === '')
-  const unknown = Object.keys(labels).filter(name => isLocation(name) && !locationLabels.includes(name))
+  // A node always sets `host`.
+  const isOfNode = (name: string): boolean => name === 'host' && labelOf(labels, nodeLabel) !== ''
+  const unknown = Object.keys(labels).filter(name => isLocation(name) && !isOfNode(name) && !locationLabels.includes(name))
   if (missing.length + unknown.length === 0) return undefined
   const what = [
     ...missing.length === 0 ? [] : [`it lacks ${missing.join(', ')}`], ...unknown.length === 0 ? [] : [`it has ${unknown.join(', ')}`],

@@ -1,4 +1,6 @@
+import type { StoreId } from '../../common/ids.js'
 import type { StoreMeta } from '../../wire/messages.js'
+import type { NodeOf, NodeView } from './nodes.js'
 import type { Liveness } from './store-liveness.js'
 import type { StoreSpace } from './store-space.js'
 
@@ -9,4 +11,8 @@ export interface StoreView {
   readonly isBusy: boolean
   readonly regions: number
   readonly space: StoreSpace
+  /** Absent for a tombstone. */
+  readonly node?: NodeView | undefined
 }
+
+export const nodesIn = (stores: ReadonlyMap<StoreId, StoreView>): NodeOf => store => stores.get(store)?.node

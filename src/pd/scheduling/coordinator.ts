@@ -90,7 +90,8 @@ export class Coordinator {
     const settings: Cluster['settings'] = () => port.state().scheduling
     this.cluster = {
       config, random: env.random, tree, liveness, operators, limits, priority, settings, takeId, isLed, labels, heat: new HotRegions(tree),
-      conditions: new StoreConditions(settings, config.slowRecoveryMs), cooldowns: new Cooldowns(config.cooldownMs),
+      conditions: new StoreConditions(settings, () => port.state().nodes, config.slowRecoveryMs),
+      cooldowns: new Cooldowns(config.cooldownMs),
       splits: new SplitQueue(), joiningOn: store => checker.learners.on(store), isPreparing: store => this.progress.isPreparing(store),
       reportedWeight: store => this.#reportedWeights.get(store) ?? tree.byStore.weightOn(store),
       mergePlan: (source, target) => this.#mergePlan(source, target), start: (plan, reason) => { checker.addScheduled(plan, reason) },

@@ -5,6 +5,8 @@ import type { RegionId, StoreId } from '../../common/ids.js'
 import type { Region } from '../../common/region.js'
 import { isSmall, validateMerge, mergePlan, missingStores, targetFor } from '../core/merge-checker.js'
 import type { MergeBounds, MergeConfig, MergeOperator } from '../core/merge-checker.js'
+import { secondVoterRefusal } from '../core/nodes.js'
+import type { NodeOf } from '../core/nodes.js'
 import { isBegun } from '../core/operator-steps.js'
 import type { OperatorPlan } from '../core/operator-steps.js'
 import type { Operators } from '../core/operators.js'
@@ -25,6 +27,7 @@ export interface MergerPort {
   readonly requestsOf: (region: RegionRecord) => number
   /** True if the store has missed a heartbeat. */
   readonly isOverdue: (store: StoreId) => boolean
+  readonly nodeOf: NodeOf
   /** True if every node supports merges and joint membership changes. */
   readonly isPossible: () => boolean
 }
@@ -76,6 +79,13 @@ export class RegionMerger {
 
   #mistake(source: RegionRecord, target: RegionRecord | undefined, isMoving = false): string | undefined {
     return validateMerge(source, target, this.#port.bounds().rules, isMoving) ?? this.#silence(source) ?? (target && this.#silence(target))
+      ?? (target && this.#nodeRefusal(source, target))
+  }
+
+  /** The source's replicas move to the target's stores, which may be on too few nodes. */
+  #nodeRefusal(source: RegionRecord, target: RegionRecord): string | undefined {
+    const refusal = secondVoterRefusal(this.#port.nodeOf, source.peers(), target.peers())
+    return refusal && `region ${target.regionId} has several voters on one node`
   }
 
   /** A merge needs every replica, and PD notices a missed store heartbeat before leaders report a follower as down. */
@@ -196,7 +206,7 @@ export class RegionMerger {
   }
 
   #neighbours(region: RegionRecord, merging: ReadonlySet<RegionId>): readonly RegionRecord[] {
-    return this.#port.tree.neighboursOf(region).filter(one => this.#isFree(one, merging))
+    return this.#port.tree.neighboursOf(region).filter(one => this.#isFree(one, merging) && this.#nodeRefusal(region, one) === undefined)
   }
 
   #merge(source: RegionRecord, target: RegionRecord, nowMs: number, reason: string): boolean {

@@ -2,10 +2,13 @@ import type { Env } from '../../common/env.js'
 import type { ServerError } from '../../common/errors.js'
 import { peerId } from '../../common/ids.js'
 import type { RegionId, StoreId } from '../../common/ids.js'
+import type { PeerRef } from '../../common/region.js'
 import type { Operator, RegionBeat, StoreMeta } from '../../wire/messages.js'
 import type { PdConfig } from '../config.js'
 import { Backoffs } from '../../common/backoffs.js'
 import { Learners } from '../core/learners.js'
+import { areRivals, secondVoterText, stepRefusal } from '../core/nodes.js'
+import type { Nodes } from '../core/nodes.js'
 import { tombstoneImpact, tombstoneWarning, operatorRefusal } from '../core/operator-safety.js'
 import { isBegun, isSamePlan, planOf, replacePlan, votersOf } from '../core/operator-steps.js'
 import type { OperatorPlan } from '../core/operator-steps.js'
@@ -20,6 +23,7 @@ import { checkReplicas } from '../core/replica-checker.js'
 import type { CheckContext, ReplicaStep } from '../core/replica-checker.js'
 import type { SchedulingState } from '../core/schedule/scheduling-state.js'
 import { StoreLimits } from '../core/schedule/store-limits.js'
+import { nodesIn } from '../core/store-view.js'
 import type { StoreView } from '../core/store-view.js'
 import type { StoreLiveness } from '../core/store-liveness.js'
 import { isLowSpace, noSpaceKnown } from '../core/store-space.js'
@@ -30,6 +34,7 @@ export interface SchedulerPort {
   readonly tree: RegionTree
   readonly liveness: StoreLiveness
   readonly stores: () => ReadonlyMap<StoreId, StoreMeta>
+  readonly nodes: () => Nodes
   /** All ids up to this bound have been allocated. */
   readonly idBound: () => number
   /** Returns undefined while more ids are being allocated. */
@@ -79,12 +84,13 @@ export class ReplicaScheduler {
     const { liveness, tree } = this.#port
     const nowMs = this.#nowMs
     const views = new Map<StoreId, StoreView>()
+    const nodes = this.#port.nodes()
     for (const meta of this.#port.stores().values()) {
       const { storeId } = meta
       const stats = liveness.statsOf(storeId)
       views.set(storeId, {
         meta, liveness: liveness.of(storeId, nowMs), isBusy: stats?.isBusy ?? false, regions: tree.countsOf(storeId).regions,
-        space: stats ?? noSpaceKnown,
+        space: stats ?? noSpaceKnown, node: nodes.of(storeId),
       })
     }
     return views
@@ -164,6 +170,7 @@ export class ReplicaScheduler {
     const pending = this.operators.pendingOf(record.regionId)
     if (pending === undefined) return
     const reason = this.#silentTarget(pending, record, views.value) ?? this.#unstableTarget(pending, record)
+      ?? this.#secondVoter(pending, record, views.value)
       ?? (pending.source === 'checker' ? this.#obsolescence(pending, record, views.value) : this.#danger(pending, record, views.value))
     if (reason === undefined) return
     this.operators.cancel(record.regionId, reason)
@@ -179,6 +186,11 @@ export class ReplicaScheduler {
     const targets = steps.slice(at)
       .flatMap(step => step.kind === 'addLearner' || step.kind === 'transferLeader' ? [step.peer] : votersOf(step))
     return targets.flatMap(peer => silenceOf(peer, record, views, this.#port.config) ?? [])[0]
+  }
+
+  /** The last check of every operator, whatever its source. A third node may have joined, or a label changed, since it was planned. */
+  #secondVoter({ operator }: PendingOperator, record: RegionRecord, views: ReadonlyMap<StoreId, StoreView>): string | undefined {
+    return isBegun(operator, record) ? undefined : stepRefusal(nodesIn(views), operator, record.peers())
   }
 
   /** An eviction or an administrator's transfer cannot wait for its target to be stable. Any other is planned again when it is. */
@@ -343,8 +355,21 @@ export class ReplicaScheduler {
     const refusal = asked.kind === 'changePeers' && !this.#port.hasJointMembers()
       ? { kind: 'Unimplemented', what: 'joint membership changes, until every node is upgraded' } as const
       : operatorRefusal(asked, record, this.storeViews(), this.#port.config, this.#port.idBound(), isForced)
+        ?? this.#nodeRefusal(asked, record)
     if (refusal !== undefined) this.operators.count(asked.kind, 'refused')
     return refusal
+  }
+
+  /** Force does not override this. A learner that could never be promoted is refused too, unless the rules have learners. */
+  #nodeRefusal(asked: Operator, record: RegionRecord): ServerError | undefined {
+    const { config } = this.#port
+    const views = this.storeViews()
+    const isRival = (peer: PeerRef): boolean => asked.kind === 'addLearner' && peer.role === 'voter'
+      && areRivals(nodesIn(views), asked.peer.storeId, peer.storeId) && !peerViewOf(peer, record, views, config, false).isLost
+    const rival = rulesOf(config, record.peerCount).at(record.start).learners > 0 ? undefined : record.peers().find(isRival)
+    const reason = rival === undefined ? stepRefusal(nodesIn(views), asked, record.peers())
+      : secondVoterText(views.get(rival.storeId)!.node!, rival.storeId)
+    return reason === undefined ? undefined : { kind: 'InvalidArgument', reason: `${reason}: move that replica, or choose another node` }
   }
 
   addManual(plan: OperatorPlan): ServerError | undefined {

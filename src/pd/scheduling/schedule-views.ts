@@ -6,6 +6,7 @@ import { err, ok } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
 import type { DecisionRecord, Explanation, HotRegion, OperatorRecord, SchedulingStatus, StoreStatus } from '../../wire/schedule-messages.js'
 import type { Coordinator } from './coordinator.js'
+import { noNodeText } from '../core/nodes.js'
 import { historyMax, noteOf, recordOf } from '../core/operator-history.js'
 import type { Decision } from '../core/schedule/decisions.js'
 import { leaderTargetRefusal, moveDelay, replicaTargetRefusal } from '../core/schedule/filters.js'
@@ -13,6 +14,7 @@ import { requestsOf } from '../core/schedule/hot-regions.js'
 import { removalObstacles } from '../core/schedule/removal.js'
 import type { Round } from '../core/schedule/round.js'
 import { validateStore } from '../core/schedule/scheduling-state.js'
+import { stopObstacles } from '../core/schedule/stopping.js'
 import type { StoreSums } from '../core/schedule/store-sums.js'
 import { absentText, quoted } from '../core/schedule/scheduler-requests.js'
 import type { Leadership } from '../leadership.js'
@@ -74,7 +76,10 @@ export function hotRegions({ coordinator, flows, routes }: Leadership): readonly
 
 export function explain(leadership: Leadership, subject: string, name: string): Explained {
   if (subject === 'scheduler') return explainScheduler(leadership, name)
-  if (subject !== 'region' && subject !== 'store') return invalid(`cannot explain ${quoted(subject)}: use region, store or scheduler`)
+  if (subject === 'node' || subject === 'node-stop') return explainNode(leadership, name, subject)
+  if (subject !== 'region' && subject !== 'store') {
+    return invalid(`cannot explain ${quoted(subject)}: use region, store, node, node-stop or scheduler`)
+  }
   if (!/^[1-9]\d{0,14}$/.test(name)) return invalid(`the id of a ${subject} must be a whole number from 1 up, not ${quoted(name)}`)
   return subject === 'region' ? explainRegion(leadership, regionId(Number(name))) : explainStore(leadership, storeId(Number(name)))
 }
@@ -133,7 +138,27 @@ function explainStore({ coordinator, tree, scheduler: checker }: Leadership, id:
   }
   const paused = coordinator.cluster.settings().isPaused && regions > 0 ? ['all scheduling is paused: resume it'] : []
   const decisions = decisionsOf(coordinator, one => one.storeIds.includes(id) || one.rejected.some(named => named.storeId === id))
-  return ok({ facts: [...facts, ...leaving], obstacles: [...paused, ...removalObstacles(round, store)], decisions })
+  return ok({ facts: [...facts, ...leaving], obstacles: [...paused, ...removalObstacles(round, [store])], decisions })
+}
+
+/** The obstacles are those to removing the node, or with `node-stop` those to stopping it for a while. */
+function explainNode({ coordinator, nodes, tree }: Leadership, name: string, subject: 'node' | 'node-stop'): Explained {
+  const node = nodes.named(name)
+  if (node === undefined) return invalid(noNodeText(name, nodes))
+  const round = coordinator.round()
+  const stores = node.stores.map(({ storeId: id }) => round.stores.get(id)!)
+  const facts = stores.map(store => {
+    const { storeId: id, state, liveness, leaders, regions, leaderBar } = storeStatus(coordinator, round, store)
+    return `store ${id} is ${state} and ${liveness}, and leads ${leaders} of its ${regions} regions${leaderBar && `; ${leaderBar}`}`
+  })
+  const unknown = coordinator.unknown() ?? (tree.coversAllKeys() ? undefined : 'some regions have not reported')
+  const obstacles = [
+    ...unknown === undefined ? [] : [`PD does not know all regions yet: ${unknown}`],
+    ...coordinator.cluster.settings().isPaused ? ['all scheduling is paused: resume it'] : [],
+    ...subject === 'node' ? removalObstacles(round, stores) : stopObstacles(round, node),
+  ]
+  const decisions = decisionsOf(coordinator, one => stores.some(store => one.storeIds.includes(store.storeId)))
+  return ok({ facts, obstacles, decisions })
 }
 
 /** For /metrics. Unknown values and removed stores have no series. */

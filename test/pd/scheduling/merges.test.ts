@@ -42,7 +42,7 @@ class Model {
     labels: new RegionLabels(() => new KeyHistory(), () => 0),
     env: new TestEnv(this.world, 'pd'), config: defaultPdConfig, requestsOf: region => this.requests.get(region.regionId) ?? 0,
     tree: this.tree, operators: this.operators,
-    takeId: () => this.#id++, bounds: () => anySize, isPossible: () => true, isOverdue: () => false,
+    takeId: () => this.#id++, bounds: () => anySize, isPossible: () => true, isOverdue: () => false, nodeOf: () => undefined,
   })
 
   tell(...regions: Shape[]): void { for (const region of regions) this.tree.putHeartbeat(told(region)) }

@@ -1,8 +1,10 @@
 import type { PeerId, StoreId } from '../../../common/ids.js'
 import { sharedLevels } from '../../../common/labels.js'
+import { areRivals } from '../nodes.js'
 import type { PeerView } from '../peer-view.js'
 import { isLowSpace } from '../store-space.js'
 import type { SpaceConfig } from '../store-space.js'
+import { nodesIn } from '../store-view.js'
 import type { StoreView } from '../store-view.js'
 import { assign } from './assignment.js'
 import { matches } from './constraints.js'
@@ -29,6 +31,8 @@ export interface RegionFit {
 /** The cap on a replica's nearness, which is the number of location labels that it shares with the others. */
 const nearMax = 255
 const rankMax = 63
+/** The most combinations of voters that are tried for a region with several replicas on some of its nodes. */
+const choicesMax = 32
 /**
  * The cost weights of an assignment. Each exceeds the sum of all lower ones for up to 47 replicas (core/rules/rule.ts). The priorities are
  * thus: fill every rule, keep responsive voters, isolate replicas, avoid role changes, and have the leader where the rules want it.
@@ -49,12 +53,42 @@ export const labelsOf = (view: PeerView, stores: FitCase['stores']): StoreView['
 export const serves = (view: PeerView, rule: PlacementRule, stores: FitCase['stores']): boolean =>
   matches(labelsOf(view, stores), rule.constraints)
 
-/** The number of location labels that a replica shares with all others. */
+/** The number of location labels that two stores share. Their node counts as one more, whatever the labels are. */
+export function sharedBy(left: StoreView | undefined, right: StoreView | undefined, locationLabels: readonly string[]): number {
+  if (left === undefined || right === undefined) return 0
+  return sharedLevels(left.meta.labels, right.meta.labels, locationLabels) + Number(left.node !== undefined && left.node === right.node)
+}
+
+/** The number of locations that a replica shares with all others. */
 export function nearnessOf(view: PeerView, { peers, rules, stores }: FitCase): number {
-  const own = labelsOf(view, stores)
+  const own = stores.get(view.peer.storeId)
   let near = 0
-  for (const other of peers) if (other !== view) near += sharedLevels(own, labelsOf(other, stores), rules.locationLabels)
+  for (const other of peers) if (other !== view) near += sharedBy(own, stores.get(other.peer.storeId), rules.locationLabels)
   return Math.min(near, nearMax)
+}
+
+/** The replicas among `views` that cannot vote together with one on this store, because they are on its node. */
+export const rivalsOf = (store: StoreId, views: readonly PeerView[], stores: FitCase['stores']): readonly PeerView[] =>
+  views.filter(({ peer }) => areRivals(nodesIn(stores), store, peer.storeId))
+
+/** The replicas of each node that takes one voter and has several replicas. */
+function rivalGroupsOf({ peers, stores }: FitCase): readonly PeerView[][] {
+  const groups: PeerView[][] = []
+  for (const view of peers) {
+    const node = stores.get(view.peer.storeId)?.node
+    if (node?.takesOneVoter !== true || node.stores.length === 1 || groups.some(group => group.includes(view))) continue
+    const rivals = rivalsOf(view.peer.storeId, peers, stores)
+    if (rivals.length > 0) groups.push([view, ...rivals])
+  }
+  return groups
+}
+
+/** Each way to let one replica of every group vote, as the list of those that may not. Beyond `choicesMax`, a group's first votes. */
+function barredChoices(groups: readonly (readonly PeerView[])[]): readonly (readonly PeerView[])[] {
+  return groups.reduce<readonly (readonly PeerView[])[]>((choices, group) => {
+    const voters = group.slice(0, Math.max(1, Math.floor(choicesMax / choices.length)))
+    return choices.flatMap(barred => voters.map(voter => [...barred, ...group.filter(view => view !== voter)]))
+  }, [[]])
 }
 
 const isVoter = ({ peer }: PeerView): boolean => peer.role !== 'learner'
@@ -92,9 +126,10 @@ interface Seat {
 function partVoters(seats: readonly Seat[], { rules: { locationLabels }, stores }: FitCase, leaderId: PeerId): void {
   const [voting, learning] = [seats.filter(seat => isVoting(seat.rule)), seats.filter(seat => !isVoting(seat.rule))]
   const nearIn = (place: Seat, view: PeerView): number => voting.reduce((sum, seat) =>
-    seat === place ? sum : sum + sharedLevels(labelsOf(view, stores), labelsOf(seat.view, stores), locationLabels), 0)
+    seat === place ? sum : sum + sharedBy(stores.get(view.peer.storeId), stores.get(seat.view.peer.storeId), locationLabels), 0)
   const mayChange = (seat: Seat, { rule, view }: Seat): boolean => seat.view.isHealthy && !seat.view.isPending
     && view.peer.peerId !== leaderId && serves(seat.view, rule, stores) && serves(view, seat.rule, stores)
+    && rivalsOf(seat.view.peer.storeId, voting.map(one => one.view), stores).every(rival => rival === view)
   const changeOne = (): boolean => learning.some(seat => {
     const place = voting.find(other => mayChange(seat, other) && nearIn(other, seat.view) < nearIn(other, other.view))
     if (place === undefined) return false
@@ -106,11 +141,17 @@ function partVoters(seats: readonly Seat[], { rules: { locationLabels }, stores 
   while (changeOne());
 }
 
-/** Assigns a region's replicas to its rules at the lowest cost. @param leaderId  the peer to treat as the leader */
+/**
+ * Assigns a region's replicas to its rules at the lowest cost. Of the replicas on a node that takes one voter, at most one gets a voter
+ * rule, so a second voter there is spare and its rule is short of a replica.
+ * @param leaderId  the peer to treat as the leader
+ */
 export function fitRegion(of: FitCase, leaderId: PeerId): RegionFit {
   const { peers, stores, rules: { rules } } = of
   const [only] = rules
-  const isEasy = rules.length === 1 && peers.length <= only!.count && peers.every(view => serves(view, only!, stores))
+  const groups = rivalGroupsOf(of)
+  const isEasy = rules.length === 1 && peers.length <= only!.count && groups.length === 0
+    && peers.every(view => serves(view, only!, stores))
   if (isEasy) return { served: [peers], spare: [] }
   const ranks = ranksOf(of, leaderId)
   const near = new Map(peers.map(view => [view, nearnessOf(view, of)]))
@@ -125,7 +166,14 @@ export function fitRegion(of: FitCase, leaderId: PeerId): RegionFit {
     return silent + near.get(view)! * weights.near + role + leading + ranks.get(view)! * weights.rank
   }
   const nobody = slots.map(() => weights.missing)
-  const chosen = assign(slots.map(({ rule }) => [...peers.map(view => costOf(view, rule)), ...nobody]))
+  const byMerit = (left: PeerView, right: PeerView): number =>
+    Number(isVoter(right)) - Number(isVoter(left)) || ranks.get(left)! - ranks.get(right)!
+  const { chosen } = barredChoices(groups.map(group => group.toSorted(byMerit))).map(barred => {
+    const costs = slots.map(({ rule }) =>
+      [...peers.map(view => isVoting(rule) && barred.includes(view) ? 2 * weights.missing : costOf(view, rule)), ...nobody])
+    const columns = assign(costs)
+    return { chosen: columns, cost: columns.reduce((sum, column, slot) => sum + costs[slot]![column]!, 0) }
+  }).reduce((best, one) => one.cost < best.cost ? one : best)
   const seats = chosen.flatMap((column, slot) => column < peers.length ? [{ ...slots[slot]!, view: peers[column]! }] : [])
   if (of.rules.learners > 0) partVoters(seats, of, leaderId)
   const served = rules.map((_rule, at) => seats.filter(seat => seat.at === at).map(seat => seat.view))

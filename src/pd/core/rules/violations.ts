@@ -1,7 +1,7 @@
 import type { PeerId } from '../../../common/ids.js'
 import type { PeerView } from '../peer-view.js'
 import { constraintsText, isTogether } from './constraints.js'
-import { leaderMismatches, fitRegion, labelsOf } from './fit.js'
+import { leaderMismatches, fitRegion, labelsOf, rivalsOf } from './fit.js'
 import type { FitCase } from './fit.js'
 import { isVoting, ruleName } from './rule.js'
 import type { PlacementRule } from './rule.js'
@@ -30,7 +30,14 @@ export function violationsOf(of: FitCase, leaderId: PeerId): readonly string[] {
   const { rules: { rules }, stores } = of
   const fit = fitRegion(of, leaderId)
   const mistakes = rules.flatMap((rule, at) => mistakesOf(rule, fit.served[at]!, stores))
-  const spare = fit.spare.filter(({ peer }) => peer.role !== 'learner')
+  const voters = of.peers.filter(({ peer }) => peer.role !== 'learner')
+  const spare: PeerView[] = []
+  for (const view of fit.spare.filter(one => voters.includes(one))) {
+    const { storeId } = view.peer
+    const rivals = rivalsOf(storeId, voters, stores)
+    if (rivals.length === 0) spare.push(view)
+    else mistakes.unshift(`the voters on stores ${storesText([...rivals, view])} share node ${stores.get(storeId)!.node!.name}`)
+  }
   if (spare.length > 0) mistakes.push(`no rule needs the replica on store ${storesText(spare)}`)
   const leader = of.peers.find(({ peer }) => peer.peerId === leaderId)
   if (leader !== undefined && leaderMismatches(fit, of.rules, leaderId) > 0) {

@@ -27,12 +27,17 @@ function evict(round: Round, decisions: Decisions, region: RegionRecord, reason:
   // An eviction replaces a balancing move that is waiting for a Raft snapshot.
   const givesWay = pending?.source === 'scheduler' && pending.operator.kind === 'addLearner'
   if (!givesWay && !decisions.accepts(regionId, 0, busyRefusal(round, region))) return
-  const able = round.followersOf(region).filter(to => decisions.accepts(regionId, to.storeId, transfereeRefusal(round, region, to)))
+  const from = round.leaderOf(region)
+  const isSibling = ({ view: { node } }: StoreSums): boolean => node !== undefined && node === from?.view.node
+  // A node's stores stop together, and the others may not have reported it yet.
+  const isStopping = from !== undefined && round.cluster.conditions.stopping.includes(from.storeId)
+  const able = round.followersOf(region).filter(to => decisions.accepts(regionId, to.storeId,
+    isStopping && isSibling(to) ? `store ${to.storeId} is on the node that is stopping` : transfereeRefusal(round, region, to)))
   // An eviction does not wait for a voter that the placement rules want as the leader, but takes the one that they object to least.
   const { config, liveness } = round.cluster
   const penalties = leaderPenalties(region.peers(), rulesOf(config, region.peerCount).at(region.start), round.views)
-  const [transferee] = able.sort(({ storeId: left }, { storeId: right }) =>
-    penalties.get(left)! - penalties.get(right)! || liveness.compareTargets(region.leaderStore, left, right))
+  const [transferee] = able.sort((left, right) => penalties.get(left.storeId)! - penalties.get(right.storeId)!
+    || Number(isSibling(left)) - Number(isSibling(right)) || liveness.compareTargets(region.leaderStore, left.storeId, right.storeId))
   if (transferee === undefined) decisions.accepts(regionId, 0, 'no other replica can lead it')
   else round.start(decisions, region, planOf(transferStep(region, transferee)), reason)
 }

@@ -127,7 +127,7 @@ export class Leveller implements Scheduler {
     if (from === undefined || run.pairs++ >= pairsMax) return false
     if (from !== source && (measure.score(from, 0) <= run.mean || move.delay(round, from, 'remove') !== undefined)) return false
     if (!decisions.accepts(region.regionId, 0, this.#regionRefusal(round, measure, region, from))) return false
-    const to = this.#possible(region, targets).find(target => {
+    const to = this.#possible(region, targets).filter(target => !this.#isNodeTaken(round, region, from, target)).find(target => {
       run.pairs++
       return decisions.accepts(region.regionId, target.storeId, this.#refusal(round, measure, region, from, target))
     })
@@ -137,6 +137,13 @@ export class Leveller implements Scheduler {
     measure.moved?.(from, to)
     this.#busyAtMs = round.nowMs
     return true
+  }
+
+  /** With few nodes this rules out most stores for a voter, so they do not count against the run's budget. */
+  #isNodeTaken({ views }: Round, region: RegionRecord, from: StoreSums, { view: { node } }: StoreSums): boolean {
+    if (this.#move.of === 'leader' || node?.takesOneVoter !== true || node === from.view.node) return false
+    const voters = region.peers().filter(peer => peer.role === 'voter')
+    return voters.some(peer => peer.storeId === from.storeId) && voters.some(peer => views.get(peer.storeId)?.node === node)
   }
 
   /** The possible targets: a leader moves to a store that has a replica, a replica to a store that has none. */
@@ -168,7 +175,8 @@ export class Leveller implements Scheduler {
     const from = move.of === 'leader' ? round.leaderOf(region) : stores.filter(one => region.peerOn(one.storeId) !== undefined).at(-1)
     if (from === undefined) return ['its leader has not reported']
     const refusal = this.#regionRefusal(round, measure, region, from)
-    const targets = this.#possible(region, stores).slice(0, explainedMax)
+    const isTaken = (to: StoreSums): number => Number(this.#isNodeTaken(round, region, from, to))
+    const targets = this.#possible(region, stores).toSorted((left, right) => isTaken(left) - isTaken(right)).slice(0, explainedMax)
     if (refusal !== undefined || targets.length === 0) return [refusal ?? 'there is no other store for it']
     return targets.map(to => {
       const reason = move.targetRefusal(round, to) ?? this.#refusal(round, measure, region, from, to)

@@ -1,10 +1,12 @@
 import { peerId } from '../../../common/ids.js'
 import type { PeerRef } from '../../../common/region.js'
 import type { Operator } from '../../../wire/messages.js'
+import { areRivals } from '../nodes.js'
 import { planOf, replacePlan } from '../operator-steps.js'
 import type { OperatorPlan } from '../operator-steps.js'
 import { moveRefusal } from '../placement.js'
 import type { RegionRecord } from '../region-record.js'
+import { nodesIn } from '../store-view.js'
 import {
   busyRefusal, grantRefusal, illRefusal, leaderTargetRefusal, moveDelay, replicaTargetRefusal, transferDelay, transferRefusal,
   unstableRefusal,
@@ -46,9 +48,16 @@ function newPeer({ cluster }: Round, { storeId }: StoreSums): PeerRef | undefine
   return id === undefined ? undefined : { peerId: peerId(id), storeId, role: 'learner' }
 }
 
+/** Replaces a voter with a new peer in a joint change. */
+function swapSteps(region: RegionRecord, old: PeerRef, peer: PeerRef): OperatorPlan['steps'] {
+  const peers: readonly PeerRef[] = [{ ...peer, role: 'voter' }, { ...old, role: 'learner' }]
+  return replacePlan({ kind: 'changePeers', ...placeOf(region), peers }, [peer]).steps
+}
+
 /**
  * Moves the leader's replica and makes the new replica the leader. The region briefly has an extra voter, because in a joint
- * change a third replica would take over.
+ * change a third replica would take over. Within a node it is a joint change anyway: with two of four voters, the node's failure would
+ * cost the region its quorum.
  */
 export const moveLeader: Move = {
   of: 'replica',
@@ -59,12 +68,15 @@ export const moveLeader: Move = {
     ?? unstableRefusal(round, region, to.storeId) ?? placeRefusal(round, region, from, to),
   plan(round, region, from, to) {
     const [place, peer] = [placeOf(region), newPeer(round, to)]
-    return peer && {
-      name: 'moveLeader',
+    if (peer === undefined) return undefined
+    const [name, old] = ['moveLeader', region.peerOn(from.storeId)!]
+    const transfer: Operator = { kind: 'transferLeader', ...place, peer: { ...peer, role: 'voter' } }
+    if (areRivals(nodesIn(round.views), from.storeId, to.storeId)) return { name, steps: [...swapSteps(region, old, peer), transfer] }
+    return {
+      name,
       steps: [
-        { kind: 'addLearner', ...place, peer }, { kind: 'promoteLearner', ...place, peer },
-        { kind: 'transferLeader', ...place, peer: { ...peer, role: 'voter' } },
-        { kind: 'removePeer', ...place, peer: region.peerOn(from.storeId)! },
+        { kind: 'addLearner', ...place, peer }, { kind: 'promoteLearner', ...place, peer }, transfer,
+        { kind: 'removePeer', ...place, peer: old },
       ],
     }
   },
@@ -92,8 +104,7 @@ export const moveReplica: Move = {
     if (old.role === 'learner') {
       return { name, steps: [{ kind: 'addLearner', ...place, peer }, { kind: 'removePeer', ...place, peer: old }] }
     }
-    const peers: readonly PeerRef[] = [{ ...peer, role: 'voter' }, { ...old, role: 'learner' }]
-    const { steps } = replacePlan({ kind: 'changePeers', ...place, peers }, [peer])
+    const steps = swapSteps(region, old, peer)
     return { name, steps: old.peerId === region.leaderId ? [transferStep(region, transfereeOf(round, region)!), ...steps] : steps }
   },
 }

@@ -1,69 +1,108 @@
-import type { StoreId } from '../../../common/ids.js'
+import type { RegionId, StoreId } from '../../../common/ids.js'
+import { labelOf } from '../../../common/labels.js'
+import { diskLabel } from '../../../common/nodes.js'
 import { rulesOf } from '../placement.js'
 import { constraintsText, isTogether, matches } from '../rules/constraints.js'
 import type { KeyRules } from '../rules/layout.js'
-import { ruleName } from '../rules/rule.js'
+import { isVoting, ruleName } from '../rules/rule.js'
+import type { PlacementRule } from '../rules/rule.js'
 import { isLowSpace } from '../store-space.js'
 import { leaderlessRefusal } from './filters.js'
 import type { Round } from './round.js'
 import type { StoreSums } from './store-sums.js'
 
-/** Per query about a store: the most regions examined, and the most obstacles listed. */
+/** Per query: the most regions examined, and the most obstacles listed. */
 const regionsMax = 50_000
 const namedMax = 20
 
-/** Why a store cannot be drained now, and what to do about it; empty if it can. Only serving stores count as targets. */
-export function removalObstacles(round: Round, store: StoreSums): readonly string[] {
+/** What can hold one voter of a region: a node if it takes only one, or else a store. */
+const voterPlaceOf = ({ view }: StoreSums): object => view.node?.takesOneVoter === true ? view.node : view
+
+/** Why these stores cannot be drained now, and what to do about it; empty if they can. Only serving stores count as targets. */
+export function removalObstacles(round: Round, leaving: readonly StoreSums[]): readonly string[] {
   const { tree, config } = round.cluster
-  const others = round.serving.filter(one => one !== store)
+  const others = round.serving.filter(one => !leaving.includes(one))
   const layout = rulesOf(config, config.maxReplicas)
   const ranges = new Set<KeyRules>()
   const stuck: string[] = []
-  const shared = new Map<StoreId, number>()
-  let left = regionsMax
-  for (const id of tree.byStore.on(store.storeId)) {
+  const shared = new Map<object, number>()
+  for (const id of regionsOn(round, leaving)) {
     const region = tree.byId(id)!
     ranges.add(layout.at(region.start))
-    for (const { storeId } of region.peers()) shared.set(storeId, (shared.get(storeId) ?? 0) + region.approximateBytes)
     const voters = region.peers().filter(peer => peer.role !== 'learner')
+    const staying = (peers: readonly { readonly storeId: StoreId }[]): readonly StoreSums[] =>
+      peers.flatMap(peer => round.stores.get(peer.storeId) ?? []).filter(store => !leaving.includes(store))
+    for (const place of new Set([...staying(region.peers()).map(store => store.view), ...staying(voters).map(voterPlaceOf)])) {
+      shared.set(place, (shared.get(place) ?? 0) + region.approximateBytes)
+    }
     const answering = voters.filter(peer => round.views.get(peer.storeId)?.liveness === 'up').length
     const reason = 2 * answering > voters.length ? leaderlessRefusal(round, region) : `${answering} of its ${voters.length} voters are up`
     if (reason !== undefined) stuck.push(`region ${id} cannot move: ${reason}`)
-    if (--left === 0) break
   }
-  const lacks = [...new Set([...ranges].flatMap(rules => lackOfStores(rules, store, others)))]
-  const all = [...lacks.length > 0 ? lacks : lackOfSpace(round, store, others, shared), ...stuck]
+  const lacks = [...new Set([...ranges].flatMap(rules => {
+    const ofNodes = lackOfNodes(rules, others)
+    return ofNodes.length > 0 ? ofNodes : lackOfStores(rules, leaving, others)
+  }))]
+  const all = [...lacks.length > 0 ? lacks : lackOfSpace(round, leaving, others, shared), ...stuck]
   return all.length <= namedMax ? all : [...all.slice(0, namedMax), `and ${all.length - namedMax} more`]
 }
 
-function lackOfStores({ rules, voters, learners }: KeyRules, leaving: StoreSums, others: readonly StoreSums[]): readonly string[] {
+function regionsOn({ cluster: { tree } }: Round, stores: readonly StoreSums[]): ReadonlySet<RegionId> {
+  const ids = new Set<RegionId>()
+  for (const { storeId } of stores) for (const id of tree.byStore.on(storeId)) if (ids.add(id).size === regionsMax) return ids
+  return ids
+}
+
+const lackText = (wanted: number, there: number): string => `and ${there} would be left: add ${wanted - there}`
+const withText = ({ constraints }: PlacementRule): string => constraints.length === 0 ? '' : ` with ${constraintsText(constraints)}`
+
+/** Each voter needs a node of its own. */
+function lackOfNodes({ rules, voters }: KeyRules, others: readonly StoreSums[]): readonly string[] {
+  if (!others.some(({ view }) => view.node?.takesOneVoter === true)) return []
+  const voting = rules.filter(isVoting)
+  const nodesFor = (some: readonly PlacementRule[]): number =>
+    new Set(others.filter(({ view }) => some.some(rule => matches(view.meta.labels, rule.constraints))).map(voterPlaceOf)).size
+  const lacks = voting.filter(rule => nodesFor([rule]) < rule.count)
+    .map(rule => `rule ${ruleName(rule)} needs ${rule.count} nodes${withText(rule)}, ${lackText(rule.count, nodesFor([rule]))}`)
+  const usable = nodesFor(voting)
+  return lacks.length > 0 || usable >= voters ? lacks : [`the rules need ${voters} nodes in all, ${lackText(voters, usable)}`]
+}
+
+function lackOfStores(
+  { rules, voters, learners }: KeyRules, leaving: readonly StoreSums[], others: readonly StoreSums[],
+): readonly string[] {
   const labels = others.map(({ view }) => view.meta.labels)
-  const lackText = (wanted: number, there: number): string => `and ${there} would be left: add ${wanted - there}`
-  const lacks = rules.filter(rule => matches(leaving.view.meta.labels, rule.constraints)).flatMap(rule => {
+  const lacks = rules.filter(rule => leaving.some(({ view }) => matches(view.meta.labels, rule.constraints))).flatMap(rule => {
     const apart: typeof labels = []
     for (const one of labels) {
       if (matches(one, rule.constraints) && !apart.some(other => isTogether(one, other, rule)) && apart.push(one) === rule.count) return []
     }
-    const which = rule.constraints.length === 0 ? '' : ` with ${constraintsText(rule.constraints)}`
     const where = rule.isolationLevel === '' ? '' : `, each in another ${rule.isolationLevel}`
-    return `rule ${ruleName(rule)} needs ${rule.count} stores${which}${where}, ${lackText(rule.count, apart.length)}`
+    return `rule ${ruleName(rule)} needs ${rule.count} stores${withText(rule)}${where}, ${lackText(rule.count, apart.length)}`
   })
   const [wanted, usable] = [voters + learners, labels.filter(one => rules.some(rule => matches(one, rule.constraints))).length]
   return lacks.length > 0 || usable >= wanted ? lacks : [`the rules need ${wanted} stores in all, ${lackText(wanted, usable)}`]
 }
 
-/** @param shared  per store, the bytes of the leaving store's regions that it already holds and therefore cannot take */
+/** @param shared  per `voterPlaceOf`, the bytes of the leaving stores' regions that it already holds and therefore cannot take */
 function lackOfSpace(
-  { cluster: { tree, config } }: Round, leaving: StoreSums, others: readonly StoreSums[], shared: ReadonlyMap<StoreId, number>,
+  { cluster: { tree, config } }: Round, leaving: readonly StoreSums[], others: readonly StoreSums[], shared: ReadonlyMap<object, number>,
 ): readonly string[] {
-  const roomOf = ({ view: { space, regions } }: StoreSums): number => {
+  const diskOf = ({ view }: StoreSums): string => labelOf(view.meta.labels, diskLabel)
+  const bytesOn = (stores: readonly StoreSums[]): number => stores.reduce((sum, { storeId }) => sum + tree.byStore.bytesOn(storeId), 0)
+  const roomOf = (store: StoreSums): number => {
+    const { space, regions } = store.view
     if (isLowSpace(space, regions, config)) return 0
     const belowLine = space.availableBytes - (1 - config.lowSpaceRatio) * space.capacityBytes
+    // A move within one disk frees the space that it takes.
+    const freed = bytesOn(leaving.filter(one => diskOf(one) !== '' && diskOf(one) === diskOf(store)))
     // A store with few regions may exceed the low-space threshold.
-    return space.capacityBytes === 0 ? Infinity : belowLine > 0 ? belowLine : space.availableBytes - space.reserveBytes
+    return space.capacityBytes === 0 ? Infinity : freed + (belowLine > 0 ? belowLine : space.availableBytes - space.reserveBytes)
   }
-  const bytes = tree.byStore.bytesOn(leaving.storeId)
-  const room = others.reduce((sum, store) => sum + Math.min(roomOf(store), bytes - (shared.get(store.storeId) ?? 0)), 0)
+  const rooms = new Map<object, number>()
+  for (const store of others) rooms.set(voterPlaceOf(store), (rooms.get(voterPlaceOf(store)) ?? 0) + roomOf(store))
+  const bytes = bytesOn(leaving)
+  const room = [...rooms].reduce((sum, [place, free]) => sum + Math.min(free, bytes - (shared.get(place) ?? 0)), 0)
   const mib = (count: number): string => `${Math.round(count / 2 ** 20)} MiB`
   return bytes <= room ? [] : [`it holds ${mib(bytes)}, and the other stores have room for ${mib(room)}: add space`]
 }

@@ -10,8 +10,7 @@ import { randomMerge, shuffle } from './shuffle.js'
 export function createScheduler(entry: SchedulerEntry): Scheduler {
   switch (entry.kind) {
     case 'evict-stopping-store': return evictLeaders(({ cluster }) => cluster.conditions.stopping, 'no store is stopping')
-    case 'evict-slow-store':
-      return evictLeaders(({ cluster }) => [cluster.settings().slowStore].filter(id => id !== undefined), 'no store is slow')
+    case 'evict-slow-store': return evictLeaders(({ cluster }) => cluster.conditions.evictedAsSlow, 'no store is slow')
     case 'evict-leader': return evictLeaders(() => [entry.storeId!], '')
     case 'grant-leader': return grantLeaders(entry.storeId!)
     case 'balance-hot-region': return new BalanceHot()

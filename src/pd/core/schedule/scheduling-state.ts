@@ -47,7 +47,7 @@ export class SchedulingState {
 
   get isUntouched(): boolean { return this.#isUntouched }
   get isPaused(): boolean { return this.#isPaused }
-  /** The store that evict-slow-store keeps leaders off. There is at most one. */
+  /** The store that evict-slow-store keeps leaders off, together with the rest of its node. There is at most one. */
   get slowStore(): StoreId | undefined { return this.#slowStore }
 
   /** In run order. */

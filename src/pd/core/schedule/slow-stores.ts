@@ -1,12 +1,13 @@
 import type { StoreId } from '../../../common/ids.js'
 import { slowMsMin } from '../../../wire/schedule-messages.js'
 import type { StoreLoad } from '../../../wire/schedule-messages.js'
+import type { Nodes } from '../nodes.js'
 import type { SchedulingChange } from './scheduling-state.js'
 
 const slowScore = 100
 /** Hysteresis: a score between this and `slowScore` does not change a store's status. */
 const wellScore = 50
-/** A store is slow when its latency is this many times the median of the others … */
+/** A store is slow when its latency is this many times the median of the other nodes … */
 const slowFactor = 4
 /** … in every report for this long. */
 const confirmMs = 2_500
@@ -21,12 +22,15 @@ interface Pace extends Pick<StoreLoad, 'syncMs' | 'applyMs'> {
   readonly wellSinceMs: number
 }
 
-/** Detects a store that is much slower than the others, and its recovery. If all stores are slow, none is reported. */
+/**
+ * Detects a store that is much slower than those of other nodes, and the recovery of its whole node. The stores of a node often share a
+ * disk, so they count as one opinion and as one failure. If all nodes are slow, none is reported.
+ */
 export class SlowStores {
   readonly #paces = new Map<StoreId, Pace>()
   readonly #recoveredAtMs = new Map<StoreId, number>()
 
-  constructor(readonly recoveryMs: number) {}
+  constructor(readonly recoveryMs: number, readonly nodes: () => Nodes) {}
 
   heard(store: StoreId, load: StoreLoad, atMs: number): void {
     const [syncMs, applyMs] = [measured(load.syncMs), measured(load.applyMs)]
@@ -39,11 +43,14 @@ export class SlowStores {
     })
   }
 
-  /** The ratio of `ms` to the store's slow threshold; 0 if there is no active store to compare with. */
+  /** The ratio of `ms` to the store's slow threshold; 0 if there is no active node to compare with. */
   #ratio(store: StoreId, of: keyof typeof slowMsMin, ms: number): number {
     if (slowScore * ms < wellScore * slowMsMin[of]) return ms / slowMsMin[of]
-    const others = [...this.#paces].filter(([id, pace]) => id !== store && pace.syncMs > 0).map(([, pace]) => pace[of])
-    const median = others.sort((left, right) => left - right)[others.length >> 1]
+    const nodes = this.nodes()
+    const median = medianOf(nodes.all.filter(node => node !== nodes.of(store)).flatMap(({ stores }) => {
+      const active = stores.flatMap(({ storeId }) => this.#paces.get(storeId) ?? []).filter(pace => pace.syncMs > 0)
+      return medianOf(active.map(pace => pace[of])) ?? []
+    }))
     return median === undefined ? 0 : ms / Math.max(slowMsMin[of], slowFactor * median)
   }
 
@@ -63,9 +70,11 @@ export class SlowStores {
    */
   next(evicted: StoreId | undefined, isGone: (store: StoreId) => boolean): SlowVerdict | undefined {
     if (evicted !== undefined) {
-      const pace = this.#paces.get(evicted)
-      const isOver = isGone(evicted) || (pace !== undefined && pace.atMs - pace.wellSinceMs >= this.recoveryMs)
-      return isOver ? { kind: 'recovered', storeId: evicted } : undefined
+      const isOver = (store: StoreId): boolean => {
+        const pace = this.#paces.get(store)
+        return isGone(store) || (pace !== undefined && pace.atMs - pace.wellSinceMs >= this.recoveryMs)
+      }
+      return this.nodes().storesWith(evicted).every(isOver) ? { kind: 'recovered', storeId: evicted } : undefined
     }
     for (const storeId of this.#paces.keys()) {
       if (this.isConfirmed(storeId) && !isGone(storeId)) return { kind: 'slow', storeId }
@@ -73,7 +82,7 @@ export class SlowStores {
     return undefined
   }
 
-  recovered(store: StoreId, nowMs: number): void { this.#recoveredAtMs.set(store, nowMs) }
+  recovered(store: StoreId, nowMs: number): void { for (const id of this.nodes().storesWith(store)) this.#recoveredAtMs.set(id, nowMs) }
 
   /** The fraction of its leader share that a store may hold. It rises from 0 at recovery to 1 after `recoveryMs`. */
   shareOf(store: StoreId, nowMs: number): number {
@@ -86,4 +95,5 @@ export class SlowStores {
   }
 }
 
+const medianOf = (values: readonly number[]): number | undefined => values.toSorted((left, right) => left - right)[values.length >> 1]
 const measured = (ms: number): number => Number.isFinite(ms) && ms > 0 ? ms : 0

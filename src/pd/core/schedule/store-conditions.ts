@@ -1,5 +1,6 @@
 import type { StoreId } from '../../../common/ids.js'
 import type { StoreLoad } from '../../../wire/schedule-messages.js'
+import type { Nodes } from '../nodes.js'
 import type { SchedulingState } from './scheduling-state.js'
 import { SlowStores } from './slow-stores.js'
 
@@ -7,15 +8,23 @@ import { SlowStores } from './slow-stores.js'
 export class StoreConditions {
   readonly slow: SlowStores
   readonly #settings: () => SchedulingState
+  readonly #nodes: () => Nodes
   readonly #stopping = new Set<StoreId>()
   readonly #doubts = new Map<StoreId, string>()
 
-  constructor(settings: () => SchedulingState, slowRecoveryMs: number) {
+  constructor(settings: () => SchedulingState, nodes: () => Nodes, slowRecoveryMs: number) {
     this.#settings = settings
-    this.slow = new SlowStores(slowRecoveryMs)
+    this.#nodes = nodes
+    this.slow = new SlowStores(slowRecoveryMs, nodes)
   }
 
   get stopping(): readonly StoreId[] { return [...this.#stopping] }
+
+  /** The stores of the node that evict-slow-store keeps leaders off. */
+  get evictedAsSlow(): readonly StoreId[] {
+    const { slowStore } = this.#settings()
+    return slowStore === undefined ? [] : this.#nodes().storesWith(slowStore)
+  }
 
   heard(store: StoreId, load: StoreLoad | undefined, nowMs: number): void {
     this.#doubts.delete(store)
@@ -33,7 +42,8 @@ export class StoreConditions {
     const settings = this.#settings()
     if (this.#stopping.has(store)) return `store ${store} is stopping`
     const isSlow = settings.slowStore === store || (settings.isOn('evict-slow-store') && this.slow.isSlow(store))
-    return isSlow ? `store ${store} is slow` : undefined
+    if (isSlow) return `store ${store} is slow`
+    return this.evictedAsSlow.includes(store) ? `store ${store} is on the node of the slow store ${settings.slowStore}` : undefined
   }
 
   /** Why the store should receive no leaders. */

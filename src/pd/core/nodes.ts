@@ -1,0 +1,95 @@
+/** The nodes of a cluster as PD sees them, and the rule that a node holds at most one voter of a region. */
+import { listText } from '../../common/error-text.js'
+import type { StoreId } from '../../common/ids.js'
+import { labelOf } from '../../common/labels.js'
+import { groupByNode, hasNodeIds, nodeLabel } from '../../common/nodes.js'
+import { keepsVote } from '../../common/region.js'
+import type { PeerRef } from '../../common/region.js'
+import type { Operator, StoreMeta } from '../../wire/messages.js'
+
+/** With this many nodes, a region can survive the loss of any one. */
+export const safeNodesMin = 3
+
+export interface NodeView {
+  readonly name: string
+  /** All but tombstones. */
+  readonly stores: readonly StoreMeta[]
+  /** PD adds no second voter of a region to this node. It is the same for all nodes of a cluster. */
+  readonly takesOneVoter: boolean
+}
+
+/** The grouping of one set of stores. Immutable. */
+export class Nodes {
+  /** False in a cluster of plain stores, where each store is a node of its own. */
+  readonly hasIds: boolean
+  readonly all: readonly NodeView[]
+  /** The nodes that have a store which is not being removed. */
+  readonly inService: number
+  readonly keepsVotersApart: boolean
+  readonly #byStore = new Map<StoreId, NodeView>()
+
+  /** @param hadThree  the cluster has had `safeNodesMin` nodes before */
+  constructor(stores: Iterable<StoreMeta>, hadThree = false) {
+    const live = [...stores].filter(store => store.state !== 'tombstone').sort((left, right) => left.storeId - right.storeId)
+    const groups = groupByNode(live)
+    this.hasIds = hasNodeIds(live)
+    this.inService = groups.filter(group => group.stores.some(store => store.state === 'up')).length
+    this.keepsVotersApart = hadThree || (this.hasIds && this.inService >= safeNodesMin)
+    this.all = groups.map(group => ({ ...group, takesOneVoter: this.keepsVotersApart }))
+    for (const node of this.all) for (const { storeId } of node.stores) this.#byStore.set(storeId, node)
+  }
+
+  of(store: StoreId): NodeView | undefined { return this.#byStore.get(store) }
+
+  /** The stores that fail together with this one, including itself. */
+  storesWith(store: StoreId): readonly StoreId[] { return this.of(store)?.stores.map(one => one.storeId) ?? [store] }
+
+  /** Finds a node by its name, or by the node id or `host` label of one of its stores. */
+  named(name: string): NodeView | undefined {
+    const isNamed = ({ labels }: StoreMeta): boolean => name !== '' && [nodeLabel, 'host'].some(label => labelOf(labels, label) === name)
+    return this.all.find(node => node.name === name) ?? (this.hasIds ? this.all.find(node => node.stores.some(isNamed)) : undefined)
+  }
+
+  /** Why the cluster would not survive the loss of a node, if it has too few. */
+  get warning(): string | undefined {
+    if (!this.hasIds || this.inService >= safeNodesMin) return undefined
+    return `the cluster has ${this.inService} of the ${safeNodesMin} nodes that it needs to survive the loss of one: add a node`
+  }
+}
+
+export const noNodeText = (name: string, { all }: Nodes): string =>
+  `there is no node ${JSON.stringify(name.substring(0, 100))}; there are ${listText(all.map(node => node.name))}`
+
+export type NodeOf = (store: StoreId) => NodeView | undefined
+
+/** Whether both stores are on a node that takes only one voter of a region. */
+export function areRivals(nodeOf: NodeOf, left: StoreId, right: StoreId): boolean {
+  const node = nodeOf(left)
+  return left !== right && node?.takesOneVoter === true && node === nodeOf(right)
+}
+
+export const secondVoterText = (node: NodeView, other: StoreId): string =>
+  `node ${node.name} has a voter of the region on store ${other} already, and a node takes only one`
+
+/** Why a region's replicas may not change like this: a node would gain a voter beside one that it has. */
+export function secondVoterRefusal(nodeOf: NodeOf, before: readonly PeerRef[], after: readonly PeerRef[]): string | undefined {
+  const votersOn = (peers: readonly PeerRef[], node: NodeView): readonly PeerRef[] =>
+    peers.filter(peer => keepsVote(peer) && nodeOf(peer.storeId) === node)
+  for (const { storeId } of after) {
+    const node = nodeOf(storeId)
+    if (node?.takesOneVoter !== true) continue
+    const [had, gets] = [votersOn(before, node), votersOn(after, node)]
+    if (gets.length <= Math.max(1, had.length)) continue
+    const kept = gets.find(peer => had.some(one => one.storeId === peer.storeId))
+    if (kept !== undefined) return secondVoterText(node, kept.storeId)
+    return `stores ${gets.map(peer => peer.storeId).join(' and ')} are on node ${node.name}, which takes only one voter of a region`
+  }
+  return undefined
+}
+
+/** `secondVoterRefusal` for one step of an operator. Only a promotion and a joint change make voters. */
+export function stepRefusal(nodeOf: NodeOf, step: Operator, peers: readonly PeerRef[]): string | undefined {
+  if (step.kind !== 'promoteLearner' && step.kind !== 'changePeers') return undefined
+  const changed: readonly PeerRef[] = step.kind === 'changePeers' ? step.peers : [{ ...step.peer, role: 'voter' }]
+  return secondVoterRefusal(nodeOf, peers, [...peers.filter(peer => changed.every(one => one.storeId !== peer.storeId)), ...changed])
+}

@@ -1,0 +1,46 @@
+import type { StoreId } from '../../../common/ids.js'
+import { haveMajority, votes } from '../../../common/region.js'
+import type { PeerRef } from '../../../common/region.js'
+import type { NodeView } from '../nodes.js'
+import type { Round } from './round.js'
+
+const namedMax = 5
+
+/** Whether the leaders of all of a node's stores are evicted, as `karst ctl node maintenance` does. */
+export const isInMaintenance = (isOn: (scheduler: string) => boolean, { stores }: NodeView): boolean =>
+  stores.every(({ storeId }) => isOn(`evict-leader-${storeId}`))
+
+/**
+ * Why stopping all stores of a node would cost a region its quorum; empty if it would not. Another node that is stopping or in
+ * maintenance counts as stopped, so that two nodes are never cleared for it at once.
+ */
+export function stopObstacles({ cluster, views, nowMs }: Round, node: NodeView): readonly string[] {
+  const { tree, conditions, liveness, settings } = cluster
+  const absences = new Map<StoreId, string>()
+  for (const [id, view] of views) {
+    const absence = view.liveness !== 'up' ? `store ${id} is ${view.liveness}`
+      : liveness.isOverdue(id, nowMs) ? `store ${id} has missed a heartbeat`
+      : conditions.stopping.includes(id) ? `store ${id} is stopping`
+      : view.node !== undefined && isInMaintenance(name => settings().isOn(name), view.node) ? `node ${view.node.name} is in maintenance`
+      : undefined
+    if (absence !== undefined) absences.set(id, absence)
+  }
+  const isHere = ({ storeId }: PeerRef): boolean => views.get(storeId)?.node === node
+  const regionsByCause = new Map<string, Set<number>>()
+  for (const { storeId } of node.stores) {
+    for (const id of tree.byStore.on(storeId)) {
+      const region = tree.byId(id)!
+      const voters = region.peers().filter(votes)
+      const absenceOf = ({ peerId, storeId: store }: PeerRef): string | undefined => absences.get(store)
+        ?? (region.down.some(down => down.peerId === peerId) ? `their replicas on store ${store} do not respond`
+          : region.pending.includes(peerId) ? `their replicas on store ${store} have not caught up` : undefined)
+      if (!voters.some(isHere) || haveMajority(voters, peer => !isHere(peer) && absenceOf(peer) === undefined)) continue
+      const [cause = 'too few of their voters are on other nodes'] = voters.flatMap(peer => isHere(peer) ? [] : absenceOf(peer) ?? [])
+      regionsByCause.set(cause, (regionsByCause.get(cause) ?? new Set<number>()).add(id))
+    }
+  }
+  return [...regionsByCause].map(([cause, ids]) => {
+    const named = [...ids].slice(0, namedMax).join(', ')
+    return `regions ${named}${ids.size > namedMax ? ` and ${ids.size - namedMax} more` : ''} would lose their quorum: ${cause}`
+  })
+}
