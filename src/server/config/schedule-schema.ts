@@ -26,7 +26,7 @@ export const scheduleFields: readonly Field[] = [
   },
   {
     key: 'schedule.tolerant-size-ratio', kind: 'integer', default: initial.tolerantRegions, min: 1, max: 1_000_000,
-    doc: 'Balancing starts when two stores differ by more than this many regions and by more than 5%.',
+    doc: 'Balancing starts when two stores differ by more than 5% and by more than this many regions, divided by the stores per node.',
   },
   {
     key: 'schedule.high-space-ratio', kind: 'ratio', default: initial.highSpaceRatio, min: 0.01, max: 1,

@@ -142,8 +142,7 @@ t.test('one node holds three replicas, two share them, and a third gets one of e
   model.addNode(4)
   model.rest()
   t.same([model.layouts, model.breaches, model.groups.leastVoters, model.pd.state.nodes.warning], [['abc'], [], 3, undefined])
-  t.ok(rangeOf(model.replicas) <= 5 && rangeOf(model.leaders) <= 5, `${model.replicas.join()}; ${model.leaders.join()}`)
-  t.ok(Math.min(...model.leaders) >= rounds(1, 35), model.leaders.join())
+  for (const counts of [model.replicas, model.leaders]) t.ok(rangeOf(counts) <= rounds(2, 6) && !counts.includes(0), counts.join())
 })
 
 t.test('repair: a lost store is replaced on its node, and a lost node not at all until another joins', async t => {

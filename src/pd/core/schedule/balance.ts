@@ -25,9 +25,15 @@ const sampleSize = 8
 /** At the low-space threshold, a store's data counts this many times as much as on an empty disk. */
 const spaceFactorMax = 100
 
+/** The regions by which two stores may differ. The setting is for nodes, so it is divided among the stores of an average one. */
+function toleranceOf({ cluster: { config }, serving }: Round): number {
+  const nodes = new Set(serving.map(({ view }) => view.node ?? view)).size
+  return Math.max(1, config.tolerantRegions * nodes / Math.max(1, serving.length))
+}
+
 /** @param unit  the score of an average region */
-function exceedsTolerance({ cluster }: Round, high: number, low: number, unit: number, isLevelling: boolean): boolean {
-  return high - low > (isLevelling ? Math.max(unit, endShare * high) : Math.max(cluster.config.tolerantRegions * unit, beginShare * high))
+function exceedsTolerance(regions: number, high: number, low: number, unit: number, isLevelling: boolean): boolean {
+  return high - low > (isLevelling ? Math.max(unit, endShare * high) : Math.max(regions * unit, beginShare * high))
 }
 
 function rangeRefusal({ ranges }: Round, region: RegionRecord): string | undefined {
@@ -44,13 +50,13 @@ const weightsOf = ({ cluster }: Round, { storeId }: StoreSums): StoreWeights => 
 const weightText = (weight: number): string => weight === 1 ? '' : ` at weight ${weight}`
 const leaderScore = (round: Round, store: StoreSums, added = 0): number => (store.leaders + added) / weightsOf(round, store).leader
 
-const leaderMeasure = (round: Round): Measure => ({
+const leaderMeasure = (round: Round, tolerance = toleranceOf(round)): Measure => ({
   name: 'leaders',
   stores: round.leading,
   score: (store, added) => leaderScore(round, store, added),
   weight: () => 1,
   isUneven: (from, to, isLevelling) =>
-    exceedsTolerance(round, leaderScore(round, from), leaderScore(round, to), 1 / weightsOf(round, to).leader, isLevelling),
+    exceedsTolerance(tolerance, leaderScore(round, from), leaderScore(round, to), 1 / weightsOf(round, to).leader, isLevelling),
   // With many stores, few of the source's regions have a replica on the lowest store, so sample from that store too.
   candidates: (from, lowest) => {
     const followed = round.sample(lowest, 'followed', sampleSize)
@@ -104,10 +110,11 @@ export const balanceRegion = (): Scheduler => new Leveller(moveReplica, (round):
   const score: Measure['score'] = (store, added) =>
     (store.weight + added) * (added === 0 ? factorOf(store) : spaceFactor(round, store, added)) / weightsOf(round, store).region
   const heatRefusal = heatGuard(round, 'writtenBytes')
+  const tolerance = toleranceOf(round)
   return {
     name: 'replicas', stores, score, weight: weightOf,
     isUneven: (from, to, isLevelling) =>
-      exceedsTolerance(round, score(from, 0), score(to, 0), regionWeight * factorOf(to) / weightsOf(round, to).region, isLevelling),
+      exceedsTolerance(tolerance, score(from, 0), score(to, 0), regionWeight * factorOf(to) / weightsOf(round, to).region, isLevelling),
     // Followers first, because clients do not notice their moves.
     candidates: from => [...round.sample(from, 'followed', sampleSize), ...round.sample(from, 'led', sampleSize)],
     regionRefusal: region => rangeRefusal(round, region) ?? splitRefusal(round, region),
