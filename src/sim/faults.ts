@@ -210,6 +210,17 @@ export class Nemesis {
     return `${node.name}${lost === undefined ? '' : ` kept ${lost.kept} of ${lost.pending} un-synced`}`
   }
 
+  /** Kills the processes of one host, and restarts them together. */
+  killHost(nodes: readonly SimNode[], power: boolean, downMs: number): void {
+    for (const node of nodes.filter(one => one.isAlive)) {
+      node.kill(power ? 'power loss' : 'kill', power ? 'off' : 'on')
+      this.targets.diskOf(node)?.crash(power)
+      this.#restartAfter(node, downMs)
+    }
+    this.counts.set('host', (this.counts.get('host') ?? 0) + 1)
+    this.note('host', `${power ? 'power loss' : 'kill'} of ${nodes.map(node => node.name).join(' ')} for ${downMs.toFixed(0)} ms`)
+  }
+
   /** Handles a node that exited by itself, after a failed sync or at a fail-point. */
   ended(node: SimNode): void {
     const lost = this.targets.diskOf(node)?.crash(false)
@@ -253,8 +264,10 @@ export class Nemesis {
     })
   }
 
-  #restartLater(node: SimNode, meanMs = this.plan.downMeanMs): void {
-    this.scheduler.after(10 + this.random.exponential(meanMs), () => {
+  #restartLater(node: SimNode, meanMs = this.plan.downMeanMs): void { this.#restartAfter(node, 10 + this.random.exponential(meanMs)) }
+
+  #restartAfter(node: SimNode, ms: number): void {
+    this.scheduler.after(ms, () => {
       if (this.#phase !== 'over' && !node.isAlive) this.targets.restart(node)
     })
   }

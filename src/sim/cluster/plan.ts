@@ -55,6 +55,16 @@ export interface ClusterPlan {
   /** Undefined: all machines are close to each other. Otherwise stores have zone labels, also without rules. */
   readonly geo?: GeoPlan | undefined
   readonly zoneEvents?: ZoneEvents
+  /** Undefined: plain stores, each on a host of its own. */
+  readonly hosts?: HostPlan
+}
+
+/** Stores that share hosts, as under `karst node`. */
+export interface HostPlan {
+  /** The number of hosts. Stores are dealt to them in turn. */
+  readonly count: number
+  /** Mean ms between failures of a whole host. */
+  readonly failMs: number
 }
 
 /** What happens between the zones of a run. */

@@ -8,6 +8,7 @@ import { lastEventsOf } from '../outcome.js'
 import { SimRandom } from '../random.js'
 import type { RunOptions } from '../raft-level/run.js'
 import { Trace } from '../trace.js'
+import { describeHosts, withHosts } from './hosts.js'
 import { leftoversOf } from './leftovers.js'
 import { checkRoutes } from './pd-audit.js'
 import { describeCluster, drawClusterPlan } from './plan.js'
@@ -38,7 +39,8 @@ export async function runClusterLevel(options: RunOptions): Promise<Outcome> {
   const random = new SimRandom(options.seed, 'cluster')
   const inOneZone = drawClusterPlan(random.fork('plan'), options.disksFail === true)
   const zones = random.fork('zone-plan')
-  const plan = options.isOneZone !== true && zones.chance(zonesShare) ? withZones(inOneZone, zones) : inOneZone
+  const plan = options.isOneZone !== true && zones.chance(zonesShare) ? withZones(inOneZone, zones)
+    : options.isOneZone === true ? inOneZone : withHosts(inOneZone, random.fork('host-plan'))
   const trace = new Trace(options.print)
   const world = new ClusterWorld(plan, random, trace)
   const state = { phase: 'safety' as Outcome['phase'], failure: undefined as OracleFailure | undefined }
@@ -74,7 +76,7 @@ export async function runClusterLevel(options: RunOptions): Promise<Outcome> {
     seed: options.seed, level: 'cluster', failure: state.failure, hash: trace.hash, phase: state.phase, simulatedMs: world.scheduler.now,
     wallMs: options.wallMs() - startedAt, events: world.scheduler.events, operations: operationsOf(world),
     faults: Object.fromEntries(world.nemesis.counts), logged: Object.fromEntries(world.logged),
-    plan: `${describeCluster(plan)}; ${describeZones(plan)}`,
+    plan: `${describeCluster(plan)}; ${describeZones(plan)}${describeHosts(plan)}`,
     ...(options.disksFail === true && { disksFail: true }), ...(options.isOneZone === true && { isOneZone: true }),
     lastEvents: state.failure === undefined ? [] : lastEventsOf(trace, state.failure.regions, 40),
   }
@@ -90,14 +92,15 @@ function toFailure(error: unknown, rule: string): OracleFailure {
   return new OracleFailure(rule, file, error instanceof Error ? error.stack ?? error.message : String(error))
 }
 
-/** Waits for the bootstrap: PD elects a leader, the stores join, and the first region has three voters. */
+/** Waits for the bootstrap: PD elects a leader, the stores join, and the first region has three voters on different hosts. */
 export async function form(world: ClusterWorld, runUntil: RunUntil, isCut: () => boolean): Promise<void> {
   for (let upMs = 0; ;) {
     await runUntil(world.scheduler.now + stepMs)
     // Time with a machine down does not count towards the deadline.
     if ([...world.pdHosts, ...world.storeHosts].every(({ node }) => node.endedAt === undefined)) upMs += stepMs
     const [leader] = world.leaders()
-    if (isCut() || leader?.region.peers.filter(peer => peer.role === 'voter').length === 3) return
+    const hasVoters = leader?.region.peers.filter(peer => peer.role === 'voter').length === 3
+    if (isCut() || (hasVoters && world.hosts?.areVotersApart !== false)) return
     if (upMs > formMsMax) throw new OracleFailure('a fresh cluster forms', file, describeState(world))
   }
 }

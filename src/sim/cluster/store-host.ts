@@ -1,4 +1,5 @@
 import type { StoreId, Ts } from '../../common/ids.js'
+import { nodeLabel } from '../../common/nodes.js'
 import type { Region } from '../../common/region.js'
 import { tsZero } from '../../common/ts-codec.js'
 import { StorageError } from '../../common/errors.js'
@@ -29,8 +30,11 @@ export class StoreHost {
   /** Gives each new store a new port, because PD does not let two stores share an address. */
   #generation = 0
 
-  /** @param zone  the machine's zone label */
-  constructor(readonly world: Scene, readonly node: SimNode, readonly disk: SimDisk, readonly zone: string) {}
+  /**
+   * @param zone  the machine's zone label
+   * @param nodeId  the host that the store shares with others, if any
+   */
+  constructor(readonly world: Scene, readonly node: SimNode, readonly disk: SimDisk, readonly zone: string, readonly nodeId?: string) {}
 
   get store(): StoreApi | undefined { return this.#assembly?.store }
   get identity(): StoreIdentity | undefined { return this.#assembly?.identity }
@@ -102,7 +106,8 @@ export class StoreHost {
 
   get #labels(): StoreMeta['labels'] {
     const { placement, geo } = this.world.plan
-    return placement === undefined && geo === undefined ? {} : { zone: this.zone }
+    const ofNode = this.nodeId === undefined ? {} : { [nodeLabel]: this.nodeId }
+    return placement === undefined && geo === undefined ? ofNode : { ...ofNode, zone: this.zone }
   }
 
   #meta(env: SimEnv, storeId: StoreId): StoreMeta {

@@ -31,6 +31,7 @@ import { ClusterAdmin } from './admin.js'
 import { Barriers } from './barriers.js'
 import { ClientHost } from './client-host.js'
 import { DiskFaults } from './disk-faults.js'
+import { Hosts, nodeIdAt } from './hosts.js'
 import { ClusterOracles } from './oracles.js'
 import { DelayedMessages } from './delayed-messages.js'
 import { MergeFaults } from './merge-faults.js'
@@ -102,6 +103,7 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
   /** Present only in runs with transactions. */
   readonly watcher: Watcher | undefined
   readonly zoneActivity: ZoneActivity | undefined
+  readonly hosts: Hosts | undefined
   readonly letters: DelayedMessages
   readonly pdLetters: DelayedMessages
   readonly #operatorPd: PdClient
@@ -143,7 +145,7 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
       new PdHost(this, this.#machine(member.name, zoneAt(at, plan.geo?.members)), this.#disk(member.name, true), member))
     this.storeHosts = Array.from({ length: plan.stores }, (_, at) => {
       const zone = zoneAt(at, plan.geo?.stores)
-      return new StoreHost(this, this.#machine(`store-${at + 1}`, zone), this.#disk(`store-${at + 1}`, false), zone)
+      return new StoreHost(this, this.#machine(`store-${at + 1}`, zone), this.#disk(`store-${at + 1}`, false), zone, nodeIdAt(plan, at))
     })
     this.nodes = [...this.storeHosts, ...this.pdHosts].map(host => host.node)
     this.#disks = [...this.storeHosts, ...this.pdHosts].map(host => host.disk)
@@ -166,6 +168,7 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
     this.replicaProber = new ReplicaProber(this, prober, this.#operatorPd, () => this.infos())
     this.pdMembers = new PdMembers(this, this.#operatorPd, this.pdHosts)
     this.#checker = new RegionChecker(this, prober, this.book)
+    this.hosts = plan.hosts && new Hosts(this, plan.hosts, this.storeHosts)
     this.zoneActivity = plan.zoneEvents && new ZoneActivity(this, this.geography, plan.zoneEvents, this.#machine('large-client'))
     this.letters = new DelayedMessages(this, plan.oldLettersMs, id => this.storeHosts.find(host => host.identity?.storeId === id))
     this.pdLetters = new DelayedMessages(this, plan.oldLettersMs, id => this.pdHosts.find(host => host.memberId === id))
@@ -236,6 +239,7 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
     this.pdMembers.start()
     this.#checker.start()
     this.zoneActivity?.start()
+    this.hosts?.start()
     for (const one of [this.prober, this.pdProber, this.letters, this.pdLetters, this.barriers, this.placement]) one.start()
     for (const client of this.clients) client.start()
     if (this.clients.length > 0) this.replicaProber.start()
@@ -265,6 +269,7 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
     for (const { pd } of this.pdHosts) if (pd !== undefined) this.book.safePoint = laterTs(this.book.safePoint, pd.state.gc.safePoint)
     if (this.pdHosts.some(({ pd }) => pd?.state.scheduling.slowStore !== undefined)) this.slowStoreAtMs = this.scheduler.now
     this.barriers.look()
+    this.hosts?.look()
     for (const host of this.storeHosts) if (host.node.isAlive) this.oracles.look(host)
     for (const host of this.pdHosts) if (host.node.isAlive) this.#pdAudit.look(host)
     const { pending } = this.scheduler
