@@ -1,5 +1,7 @@
+import protobuf from 'protobufjs/light.js'
 import t from 'tap'
 import { crc64 } from '../../src/common/crc64.js'
+import { definitions } from '../../src/gateway/generated/definitions.js'
 import type * as kvrpcpb from '../../src/gateway/generated/kvrpcpb.js'
 import type { Timestamp } from '../../src/gateway/generated/pdpb.js'
 import { codecOf } from '../../src/gateway/grpc/proto-codec.js'
@@ -29,6 +31,41 @@ t.test('defaults are not written, at any depth, unless the field has presence', 
   t.equal(hexOf('kvrpcpb.PessimisticLockResponse', { values: [none], notFounds: [false] }), '2a00320100', 'items of lists stay')
   t.equal(hexOf('keyspacepb.KeyspaceMeta', { id: 0, state: 0 }), '0800')
   t.equal(hexOf('resource_manager.ResourceGroup', { backgroundSettings: none }), '3a00')
+})
+
+t.test('every message type encodes to the same bytes as with protobufjs', async t => {
+  const root = protobuf.Root.fromJSON(definitions as protobuf.INamespace).resolveAll() as protobuf.Root
+  const typesOf = ({ nestedArray }: protobuf.NamespaceBase): protobuf.Type[] => nestedArray.flatMap(item =>
+    item instanceof protobuf.Type ? [item, ...typesOf(item)] : item instanceof protobuf.Namespace ? typesOf(item) : [])
+  // No sample is a default, which protobufjs would write.
+  const samples: Record<string, readonly unknown[]> = {
+    bool: [true], int32: [1, -1, 128, 2 ** 31 - 1, -(2 ** 31)], uint32: [127, 16_384, 2 ** 28, 2 ** 32 - 1], double: [0.5, -1e300, NaN],
+    int64: [1n, -1n, -(1n << 63n), 1n << 40n], uint64: [1n, 1n << 32n, (1n << 64n) - 1n], string: ['a', 'é€😀'.repeat(20)],
+    bytes: [1, 127, 128, 16_384].map(length => new Uint8Array(length).fill(length + 1)),
+  }
+  let drawn = 0
+  const valueOf = ({ type, resolvedType }: protobuf.Field, depth: number): unknown => {
+    if (resolvedType instanceof protobuf.Type) return depth === 2 ? {} : messageOf(resolvedType, depth + 1)
+    const choices = samples[resolvedType === null ? type : 'int32']!
+    return choices[drawn++ % choices.length]
+  }
+  const messageOf = (type: protobuf.Type, depth: number): object => Object.fromEntries(type.fieldsArray.map(field =>
+    [field.name, field.repeated ? [valueOf(field, depth), valueOf(field, depth)] : valueOf(field, depth)]))
+  const withLongs = (value: unknown): unknown => typeof value === 'bigint'
+    ? { low: Number(BigInt.asUintN(32, value)), high: Number(BigInt.asUintN(32, value >> 32n)) }
+    : Array.isArray(value) ? value.map(withLongs) : typeof value !== 'object' || value instanceof Uint8Array ? value
+      : Object.fromEntries(Object.entries(value!).map(([name, inner]) => [name, withLongs(inner)]))
+  const types = typesOf(root)
+  t.ok(types.length > 200)
+  t.same(types.filter(type => {
+    const message = messageOf(type, 0)
+    return !codecOf<object>(type.fullName).encode(message).equals(type.encode(withLongs(message) as object).finish())
+  }).map(type => type.fullName), [])
+})
+
+t.test('a decoded message encodes without the optional fields that it lacked', async t => {
+  const groups = codecOf<object>('resource_manager.ResourceGroup')
+  t.equal(groups.encode(groups.decode(groups.encode({ name: 'a' }))).toString('hex'), '0a0161')
 })
 
 t.test('what a message leaves out has its default', async t => {

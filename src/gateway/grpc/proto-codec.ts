@@ -1,18 +1,13 @@
 import protobuf from 'protobufjs/light.js'
 import { emptyBytes } from '../../common/bytes.js'
 import { definitions } from '../generated/definitions.js'
+import { encoderOf } from './message-encoder.js'
 
 /**
- * Adapts protobufjs to use bigint for 64-bit fields, because a timestamp does not fit a number.
+ * Adapts protobufjs's decoder to use bigint for 64-bit fields, because a timestamp does not fit a number.
  * An omitted field reads as 0, '', empty bytes or undefined.
  */
 type Wide = ReturnType<typeof protobuf.Reader.prototype.uint64>
-
-const lowBits = 0xffff_ffffn
-const bitsOf = (value: unknown): Wide => {
-  const whole = BigInt.asUintN(64, value as bigint)
-  return { low: Number(whole & lowBits), high: Number(whole >> 32n), unsigned: true } as unknown as Wide
-}
 
 const unsignedOf = ({ low, high }: Wide): bigint => high === 0 ? BigInt(low >>> 0) : BigInt(high >>> 0) << 32n | BigInt(low >>> 0)
 const signedOf = (bits: Wide): bigint => BigInt.asIntN(64, unsignedOf(bits))
@@ -56,14 +51,6 @@ export class WideReader extends protobuf.Reader {
   }
 }
 
-class WideWriter extends protobuf.BufferWriter {
-  override uint64(value: Wide): protobuf.Writer { return super.uint64(bitsOf(value)) }
-  override int64(value: Wide): protobuf.Writer { return super.int64(bitsOf(value)) }
-  override sint64(value: Wide): protobuf.Writer { return super.sint64(bitsOf(value)) }
-  override fixed64(value: Wide): protobuf.Writer { return super.fixed64(bitsOf(value)) }
-  override sfixed64(value: Wide): protobuf.Writer { return super.sfixed64(bitsOf(value)) }
-}
-
 /** An outgoing message. An omitted field has its default value. */
 export type Sent<Message> =
   Message extends Uint8Array | string | number | bigint | boolean | undefined ? Message
@@ -89,10 +76,7 @@ export interface Method {
 
 const root = protobuf.Root.fromJSON(definitions as protobuf.INamespace)
 root.resolveAll()
-for (const type of typesOf(root)) {
-  setDefaults(type)
-  omitDefaults(type)
-}
+for (const type of typesOf(root)) setDefaults(type)
 
 function typesOf(namespace: protobuf.NamespaceBase): protobuf.Type[] {
   return namespace.nestedArray.flatMap(item =>
@@ -110,36 +94,10 @@ function setDefaults({ ctor, fieldsArray }: protobuf.Type): void {
   }
 }
 
-/**
- * protobufjs writes every field that is set, and proto3 leaves out defaults. Go tells the two apart: bytes of length 0 are not nil, and
- * client-go takes only a nil `end_key` for the end of all keys. Fields that are `optional` or in a `oneof` keep their presence.
- */
-function omitDefaults(type: protobuf.Type): void {
-  const names = type.fieldsArray.filter(({ repeated, map, partOf, resolvedType }) =>
-    !repeated && !map && partOf === null && !(resolvedType instanceof protobuf.Type)).map(({ name }) => name)
-  if (names.length === 0) return
-  const setup = type.setup.bind(type)
-  // The library generates the encoder on first use.
-  type.setup = () => {
-    const encode = setup().encode.bind(type) as (message: object, writer?: protobuf.Writer, depth?: number) => protobuf.Writer
-    type.encode = (message: Record<string, unknown>, writer?: protobuf.Writer, depth?: number) => {
-      let sent = message
-      for (const name of names) {
-        const value = message[name]
-        if (value === undefined || (value instanceof Uint8Array ? value.length > 0 : Boolean(value) || Number.isNaN(value))) continue
-        if (sent === message) sent = { ...message }
-        sent[name] = undefined
-      }
-      return encode(sent, writer, depth)
-    }
-    return type
-  }
-}
-
 function codec<Message>(type: protobuf.Type): Codec<Message> {
   return {
     decode: bytes => type.decode(new WideReader(bytes)) as unknown as Message,
-    encode: message => type.encode(message as Record<string, unknown>, new WideWriter()).finish() as Buffer,
+    encode: encoderOf(type) as Codec<Message>['encode'],
   }
 }
 

@@ -1,4 +1,3 @@
-import protobuf from 'protobufjs/light.js'
 import type { BatchCommandsResponse, BatchedResponse, UnsupportedResponse } from '../generated/tikvpb.js'
 import { BackwardWriter } from '../grpc/backward-writer.js'
 import { CallError, decoded, Status } from '../grpc/call.js'
@@ -98,5 +97,8 @@ export function undeclaredResponse(command: Uint8Array): CommandResponse {
   }
   if (tag >>> 3 === 0 || (tag & 7) !== 2) return {}
   const refusal = refusals.encode(inRegionError(`command ${tag >>> 3} of BatchCommandsRequest is not supported: use an older client`))
-  return protobuf.Writer.create().uint32(tags.response).fork().uint32(tag).bytes(refusal).ldelim().finish()
+  const writer = new BackwardWriter(refusal.length + 2 * varintBytes)
+  writer.item(tag >>> 3, refusal)
+  writer.wrap(tags.response >>> 3, writer.bytesMax)
+  return writer.written
 }
