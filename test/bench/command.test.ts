@@ -20,7 +20,7 @@ async function refusal(...args: string[]): Promise<{ code: number; said: string 
   return { code: -1, said }
 }
 
-t.test('wrong usage is told before anything starts', async t => {
+t.test('invalid usage is reported before anything starts', async t => {
   const wrong: readonly (readonly [RegExp, ...string[]])[] = [
     [/unknown workload putt; choose from put get/, 'putt'],
     [/whole number from 1 to 4,096/, 'put', '--in-flight', '0'],
@@ -45,13 +45,13 @@ t.test('wrong usage is told before anything starts', async t => {
   }
 })
 
-t.test('help teaches: every workload and examples', async t => {
+t.test('help lists every workload, with examples', async t => {
   const { code, said } = await refusal('--help')
   t.equal(code, 0)
   for (const word of ['ycsb-a', 'batch-put', 'failover', '--vs', 'Examples:']) t.match(said, word)
 })
 
-t.test('options as they are typed', async t => {
+t.test('options are parsed', async t => {
   t.same(parse.inFlight('1,64, 256'), [1, 64, 256])
   t.equal(parse.valueBytes('4k'), 4_096)
   t.same(parse.client('typescript,n'), ['TypeScript', 'N connections'])

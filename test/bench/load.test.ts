@@ -24,7 +24,7 @@ function stallingTarget(atMs: number, forMs: number): LoadTarget & { calls: numb
   return target
 }
 
-t.test('closed loop: so many are under way, all are counted', async t => {
+t.test('closed loop: the requested number is in flight, and all are counted', async t => {
   let underWay = 0
   let most = 0
   let calls = 0
@@ -59,7 +59,7 @@ t.test('open loop: a stall to the very end counts as well', async t => {
   t.ok(figures.p99 > 800, `p99 ${figures.p99} ms`)
 })
 
-t.test('open loop: what is never answered is a failure, not a gap', async t => {
+t.test('open loop: a request without a response counts as a failure', async t => {
   let calls = 0
   const figures = await runLoad({
     next, seconds: 0.3, inFlight: 10, rate: 200, drainSeconds: 0.3,

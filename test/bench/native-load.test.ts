@@ -126,7 +126,7 @@ t.test('karst: puts arrive whole, with keys and values that differ', async t => 
   t.ok(values.size > server.requests.length / 2, 'values do not repeat')
 })
 
-t.test('karst: error responses and missing values are failures, the kind is told', async t => {
+t.test('karst: error responses and missing values are failures, reported by kind', async t => {
   const server = await FakeKarst.listen({ refuseEvery: 10, missingEvery: 7 })
   const figures = await runNative(karstPlan(server.address, 'get', { connections: 1, window: 16 }))
   server.close()
@@ -172,7 +172,7 @@ t.test('karst: open loop keeps its rate and shows a stall', async t => {
   t.ok(figures.p99 > 300, `p99 ${figures.p99}`)
 })
 
-t.test('karst: a server that closes or speaks something else ends the run with a reason', async t => {
+t.test('karst: a closed connection or a wrong protocol ends the run with a reason', async t => {
   const closing = createServer(socket => { socket.end('HTTP/1.1 400 Bad Request\r\n\r\n') })
   await new Promise<void>(resolve => closing.listen(0, '127.0.0.1', resolve))
   await t.rejects(runNative(karstPlan(`127.0.0.1:${(closing.address() as AddressInfo).port}`, 'get')), { name: 'BenchError', message: /WebSocket/ })
@@ -185,7 +185,7 @@ t.test('karst: a server that closes or speaks something else ends the run with a
   server.close()
 })
 
-t.test('etcd: requests over HTTP/2 as gRPC wants them; an answer without a message is a failure', async t => {
+t.test('etcd: requests are valid gRPC, and a response without a message is a failure', async t => {
   const seen: { path: string; body: Buffer }[] = []
   const server = createHttp2()
   server.on('stream', (stream: ServerHttp2Stream, headers) => {

@@ -55,7 +55,7 @@ t.test('tables carry every row, as text and as Markdown', async t => {
   t.match(lines[3], /\| – \|/, 'what is not known is a dash')
 })
 
-t.test('two versions are compared round by round: what slows the machine down for one slows it for the other', t => {
+t.test('two versions are compared round by round, so that a slow round affects both', t => {
   const rates = [100, 50, 200, 90, 120]
   const measurements = rates.flatMap((rate, at) => [
     one('karst', 'ours', at + 1, rate * 1.1, { serverCpuUs: 20, clientCpuUs: 2 }), one('before', 'ours', at + 1, rate, { serverCpuUs: 18, clientCpuUs: 2 }),

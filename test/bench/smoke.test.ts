@@ -79,7 +79,7 @@ t.test('read-back: claimed puts that never happened are found', async t => {
   t.notOk(hitsAreEnough(0, 1_000, 1_000, 1_000))
 })
 
-t.test('metrics page and h2load\'s words', async t => {
+t.test('the metrics page and the output of h2load are parsed', async t => {
   const page = 'karst_event_loop_delay_seconds{quantile="0.99",node="s"} 0.004\nkarst_event_loop_delay_seconds{quantile="1",node="s"} 0.02\nkarst_rss 7\n'
   t.equal(metric(page, 'karst_event_loop_delay_seconds', 'quantile="1"'), 0.02)
   t.equal(metric(page, 'karst_rss', ''), 7)

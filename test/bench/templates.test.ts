@@ -57,7 +57,7 @@ t.test('gets, batches and scans keep every key in its place', async t => {
   t.same([scan.name, scan.request['rowsMax'], text(scan.request['start'])], ['RawScan', 50, text(wireKeyOfText(keyspace, keyOf(17)))])
 })
 
-t.test('mixes bring one template a kind, with its share and the size of a full answer', async t => {
+t.test('a mix has one template per kind, with its share and its response size', async t => {
   const templates = karstTemplates(mixOf('ycsb-b'), settings, { context, keyspace })
   t.same(templates.map(one => one.share), [0.95, 0.05])
   t.ok(templates[0]!.answerMin > settings.valueBytes, 'a get without a value is a failure')

@@ -17,13 +17,13 @@ async function until(isSo: () => Promise<boolean>): Promise<boolean> {
   return false
 }
 
-t.test('a watch tells a line for each change; a range without keys is refused', async t => {
+t.test('a watch prints a line for each change; an empty range is refused', async t => {
   t.equal((await run('kv', 'txn', 'put user/1 ann; put other x; del user/2')).code, 0)
   t.match(await run('kv', 'watch', '--prefix', 'user/', '--state', '--limit', '1'), { code: 0, out: /^\d+\tput\tuser\/1\tann\n$/ })
   t.match(await run('kv', 'watch', '--start', 'z', '--end', 'a'), { code: 1, err: /start of a watch must be before its end/ })
 })
 
-t.test('the cluster has a resolved timestamp, though some stores lead nothing', async t => {
+t.test('the cluster has a resolved timestamp although some stores have no leaders', async t => {
   const page = async (): Promise<unknown> => await (await fetch(`${ready.dashboard}pd/api/v1/min-resolved-ts`)).json()
   t.ok(await until(async () => (await page() as { min_resolved_ts: number }).min_resolved_ts > 0))
 })

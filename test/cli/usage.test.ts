@@ -51,7 +51,7 @@ const wrong: readonly Case[] = [
   { args: ['sim', '--seed', 'x'], code: 2, says: /--seed/ },
 ]
 
-t.test('wrong usage: exit code 2 (1 when the world is wrong), one line that says what is right', async t => {
+t.test('invalid usage exits with 2, a runtime failure with 1, each with one line of advice', async t => {
   await all(wrong, async ({ args, code, says }) => {
     const run = await karst(args)
     const name = `karst ${args.join(' ')}`
@@ -75,7 +75,7 @@ t.test('with --json the same is one JSON object on standard output', async t => 
   })
 })
 
-t.test('every command teaches: help with examples, on standard output, exit code 0', async t => {
+t.test('every command has help with examples, on standard output, with exit code 0', async t => {
   const commands = [[], ['kv'], ['ctl'], ['pd'], ['store'], ['playground'], ['sim']]
   await all(commands.map(args => ({ args, code: 0, says: /[Ee]xamples/ })), async ({ args, says }) => {
     const run = await karst([...args, '--help'])

@@ -50,7 +50,7 @@ const rejection = async (run: () => unknown): Promise<unknown> => {
   }
 }
 
-t.test('what is neither text nor bytes is refused by every method, before anything is sent', async t => {
+t.test('every method rejects an argument that is neither text nor bytes, before it sends anything', async t => {
   const cluster = two()
   const { raw } = cluster.client()
   const bad = [
@@ -94,7 +94,7 @@ t.test('a buffer that is changed after the call changes nothing, whether the rou
   for (const key of ['a', 'b', 'c']) t.equal(text(await cluster.env.settle(raw.get(key))), 'before', key)
 })
 
-t.test('a range that is none, or has a misspelt bound, is refused: it would mean everything', async t => {
+t.test('an invalid range or a misspelt bound is rejected, because it would select all keys', async t => {
   const cluster = two()
   const { raw } = cluster.client()
   const bad = ['user/', utf8('user/'), null, 7, { from: 'a' }, { prefix: 'a', start: 'b' }, { start: 'a', limit: 3 }, ['a', 'b']]
@@ -137,7 +137,7 @@ t.test('a prefix of 0xff in the last keyspace, and in one whose number ends with
   }
 })
 
-t.test('numbers that a timer or the wire cannot hold are refused, not bent', async t => {
+t.test('numbers that a timer or the wire format cannot hold are rejected', async t => {
   const cluster = two()
   const { raw } = cluster.client()
   for (const timeoutMs of [0, -1, 2 ** 31, Infinity, Number.NaN, '10' as never, null as never]) {
@@ -165,7 +165,7 @@ t.test('numbers that a timer or the wire cannot hold are refused, not bent', asy
   t.same(cluster.seen, [])
 })
 
-t.test('the time-out of deleteRange is for all regions together', async t => {
+t.test('the timeout of deleteRange covers all regions together', async t => {
   const regions = 'abcdefghijklmnopqrst'.split('').map((letter, at, all) => makeRegion(at + 1, at === 0 ? '' : letter, all[at + 1] ?? ''))
   const cluster = new FakeCluster(regions)
   const { env } = cluster

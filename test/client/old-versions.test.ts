@@ -40,7 +40,7 @@ const write = (prefix: string, rows: number, value: string): Promise<void> => cl
   for (let i = 0; i < rows; i++) txn.put(`${prefix}/${String(i).padStart(5, '0')}`, value)
 })
 
-t.test('a slow scan, while its versions go, ends in an error, and never early', async t => {
+t.test('a slow scan whose versions are collected fails, and never returns a short result', async t => {
   const rows = 9_000
   await write('slow', rows, 'old')
   const from = await client.pd.tso(1)
@@ -56,13 +56,13 @@ t.test('a slow scan, while its versions go, ends in an error, and never early', 
   t.ok(seen < rows)
 })
 
-t.test('of a transaction below the safe point nobody says that it was not committed', async t => {
+t.test('a transaction below the safe point is never reported as not committed', async t => {
   const startTs = await client.pd.tso(1)
   t.ok(await isTold(startTs + 1n))
   await t.rejects(client.fateOf({ startTs, primary: Buffer.from('forgotten') }), { code: 'TooOld' })
 })
 
-t.test('a transaction that lives holds its versions, and is named', async t => {
+t.test('a live transaction holds back GC, and is reported', async t => {
   await client.transact(txn => { txn.put('held', 'before') })
   const living = client.begin({ pessimistic: true })
   t.same(Buffer.from((await living.getForUpdate('held'))!).toString(), 'before')
@@ -76,7 +76,7 @@ t.test('a transaction that lives holds its versions, and is named', async t => {
   t.ok(await passed(began))
 })
 
-t.test('who died in the middle of a commit is seen to, though nobody meets his locks', async t => {
+t.test('GC resolves the locks of a client that crashed during its commit', async t => {
   const { pd, channel } = cluster.connection()
   const [first, second] = [toTxnKey(0, 'orphan/1'), toTxnKey(0, 'orphan/2')]
   const startTs = await pd.tso(1)
@@ -114,7 +114,7 @@ t.test('a barrier keeps what can be read at it, for as long as it is renewed', a
   await t.rejects(client.pd.setGcBarrier(barrier), /BelowSafePoint/)
 })
 
-t.test('a watching process that sleeps for longer than versions live hears once from where it may go on; who is awake misses nothing', async t => {
+t.test('a watcher that pauses for longer than the GC life time gets one error with a resume point; others miss nothing', async t => {
   const library = new URL('../../src/index.js', import.meta.url).href
   const program = `
     import { connect } from ${JSON.stringify(library)}

@@ -104,7 +104,7 @@ t.test('scans walk the regions, both ways', async t => {
   t.same(rows.map(row => row.value), [emptyBytes])
 })
 
-t.test('a scan is an async iterable that stops when told', async t => {
+t.test('a scan is an async iterable that can be stopped', async t => {
   const { cluster, env, raw } = await filled()
   cluster.seen.length = 0
   const first = await env.settle((async () => {
@@ -119,7 +119,7 @@ t.test('a scan is an async iterable that stops when told', async t => {
   t.equal(cluster.seen.length, 2, 'no page more than needed')
 })
 
-t.test('rows may be asked for before the last ones came', async t => {
+t.test('the next row may be requested before the previous one has arrived', async t => {
   const { cluster, env, raw } = await filled()
   const rows = raw.scan({ end: 'f' }, { pageRows: 2 })[Symbol.asyncIterator]()
   const asked = await env.settle(Promise.all(Array.from({ length: 7 }, () => rows.next())))
@@ -246,7 +246,7 @@ t.test('conditional writes', async t => {
   t.equal(text(await env.settle(raw.get(utf8('\u00e9\u{1f600}')))), 'bytes', 'text keys are UTF-8')
 })
 
-t.test('regions that meet where no key can be, as older servers allowed, are walked all the same', async t => {
+t.test('scans pass region boundaries that are not valid keys, which older servers allowed', async t => {
   const prefix = [0x72, 0, 0, 0]
   const odd = [
     Uint8Array.of(...prefix, 0x66), Uint8Array.of(...prefix, 0x6d, 1, 2, 3, 4), Uint8Array.of(...prefix, 0x6d, 1, 2, 3, 4, 5, 6),
@@ -265,7 +265,7 @@ t.test('regions that meet where no key can be, as older servers allowed, are wal
   t.pass('up, down and deleting')
 })
 
-t.test('the last keyspace ends where it ends, wherever regions meet behind it', async t => {
+t.test('the last keyspace keeps its end, wherever later region boundaries are', async t => {
   const last = 0xff_ffff
   const edges = [emptyBytes, Uint8Array.of(0x72, 0xff, 0xff), Uint8Array.of(0x72, 0xff, 0xff, 0xff, 0x80),
     Uint8Array.of(0x72, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xfe), Uint8Array.of(0x73), emptyBytes]

@@ -47,7 +47,7 @@ t.test('all reads of a client go to followers, and see what was acknowledged', a
   t.throws(() => client.snapshot(undefined, { readFrom: 'nobody' as 'leader' }), /readFrom must be leader, follower or nearest/)
 })
 
-t.test('a client that says where it stands is answered from there', async t => {
+t.test('a client with zone labels reads from its own zone', async t => {
   const ids = cluster.stores.map(one => storeId(one.storeId))
   for (const [at, id] of ids.entries()) await pd.setStoreLabels(id, { zone: `z${at}`, rack: 'r' })
   t.throws(() => cluster.connection({ readFrom: 'nearest' }), /readFrom nearest needs the client's labels/)
@@ -63,7 +63,7 @@ t.test('a client that says where it stands is answered from there', async t => {
   }
 })
 
-t.test('a client of TiKV asks each store with its replica-read flag', async t => {
+t.test('a TiKV client can read from each store with the replica-read flag', async t => {
   const route = (await pd.getRegion(encodeBytes(key('row'))))!
   for (const { storeId, grpcAddress } of cluster.stores) {
     const door = new GrpcClient<TikvService>(grpcAddress, 'tikvpb.Tikv')
@@ -80,7 +80,7 @@ t.test('a client of TiKV asks each store with its replica-read flag', async t =>
   }
 })
 
-t.test('what was there a moment ago: a follower answers by itself, or says that it cannot yet', async t => {
+t.test('a follower serves a stale read locally, or reports that it is not ready', async t => {
   await client.transact(txn => { txn.put('old', 'value') })
   const ts = await pd.tso(1)
   await waitFor('a safe timestamp', 10_000, async () => {
@@ -131,7 +131,7 @@ t.test('strict snapshot isolation, while the leader moves five times a second', 
   t.ok(after.every((count, at) => count > before[at]!), `all have followed, and answered: ${after}`)
 })
 
-t.test('a follower that is gone costs a read nothing but a second try', async t => {
+t.test('a dead follower costs a read only one retry', async t => {
   const { leader } = (await pd.getRegion(encodeBytes(key('row'))))!
   await cluster.killStore(cluster.stores.findIndex(({ storeId }) => storeId !== leader!.storeId))
   for (let count = 0; count < 10; count++) {

@@ -7,7 +7,7 @@ import { RegionCache, Route } from '../../src/client/region-cache.js'
 import { fc } from '../fast-check.js'
 import { makeRegion } from './kit.js'
 
-t.test('the nearest replica: the leader among equals, else each in turn; learners too, and nobody who is suspect', async t => {
+t.test('the nearest replica: the leader among equals, else round robin; learners count, suspect stores do not', async t => {
   const peers = [1, 2, 3, 4].map(id => ({ peerId: peerId(id + 10), storeId: storeId(id), role: id === 4 ? 'learner' as const : 'voter' as const }))
   const route = new Route({ ...makeRegion(1, '', ''), peers }, peers[0])
   const ask = (near: readonly number[], suspect = 0): (number | undefined)[] => Array.from({ length: 4 }, () =>
@@ -100,7 +100,7 @@ t.test('leaders', async t => {
   t.equal(route.leader, region.peers[2])
 })
 
-t.test('a learner is never asked while no leader is known', async t => {
+t.test('a learner gets no request while the leader is unknown', async t => {
   const plain = makeRegion(1, '', '')
   const peers = plain.peers.map((peer, at) => at === 0 ? { ...peer, role: 'learner' as const } : peer)
   const route = new Route({ ...plain, peers }, undefined)
@@ -117,7 +117,7 @@ t.test('contexts are kept while nothing changes', async t => {
   t.match(route.context(region.peers[1]!, 100), { peerId: 12 })
 })
 
-t.test('a full cache forgets rather than grows', async t => {
+t.test('a full cache evicts routes', async t => {
   const cache = new RegionCache(3)
   for (const [at, start] of ['', 'b', 'c', 'd'].entries()) {
     cache.insert(makeRegion(at + 1, start, ['b', 'c', 'd', ''][at]!), undefined)

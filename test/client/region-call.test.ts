@@ -17,7 +17,7 @@ async function warm(cluster = one(), timeoutMs = 3000) {
   return { cluster, env: cluster.env, raw: client.raw, client }
 }
 
-t.test('put and get: a cold cache asks PD once, a warm one never', async t => {
+t.test('put and get: a cold cache queries PD once, a warm one never', async t => {
   const { cluster, env, raw } = await warm()
   t.equal(text(await env.settle(raw.get('k'))), 'v')
   t.equal(await env.settle(raw.get('other')), undefined)
@@ -25,7 +25,7 @@ t.test('put and get: a cold cache asks PD once, a warm one never', async t => {
   t.equal(env.timers, 0, 'nothing is left ticking')
 })
 
-t.test('a cold cache met by many asks PD a few times', async t => {
+t.test('many concurrent calls on a cold cache query PD only a few times', async t => {
   const cluster = one()
   const { raw } = cluster.client()
   await cluster.env.settle(Promise.all(Array.from({ length: 200 }, (_, at) => raw.put(`k${at}`, 'v'))))
@@ -65,7 +65,7 @@ const cases: Case[] = [
     maxMs: 8, pd: ['getStores', 'getRegion'] },
 ]
 for (const { error, asked, minMs, maxMs, pd, name } of cases) {
-  t.test(`a write meets ${name ?? error.kind} and comes through`, async t => {
+  t.test(`a write succeeds after ${name ?? error.kind}`, async t => {
     const { cluster, env, raw } = await warm()
     await env.advance(1000)
     if ('currentRegions' in error && error.currentRegions[0]?.epoch.version === 2) {
@@ -93,7 +93,7 @@ t.test('NotLeader with a hint goes there at once and stays there', async t => {
   t.same(cluster.asked(), [1, 3, 3])
 })
 
-t.test('stores that point at each other do not make it spin', async t => {
+t.test('stores that name each other as the leader cause no busy loop', async t => {
   const { cluster, env, raw } = await warm(one(), 200)
   const hint = (store: number): Trouble => ({ error: {
     kind: 'NotLeader', regionId: regionId(1), leader: region.peers[store - 1] } })
@@ -102,7 +102,7 @@ t.test('stores that point at each other do not make it spin', async t => {
   t.ok(cluster.asked().length < 60)
 })
 
-t.test('errors that no repeat helps reach the caller', async t => {
+t.test('errors that are not retryable reach the caller', async t => {
   const { cluster, env, raw } = await warm()
   const meet = (error: ServerError) => {
     cluster.troubles.push({ error })
@@ -160,7 +160,7 @@ t.test('retryUndetermined repeats puts and deletes, never a swap', async t => {
   t.match(await failure(env, raw.put('k', '1', again)), { code: 'Undetermined', cause: { code: 'InvalidArgument' } })
 })
 
-t.test('deadlines: certainly not written, or open', async t => {
+t.test('after a deadline, a write is either certainly not done or undetermined', async t => {
   const { cluster, env, raw } = await warm()
   cluster.troubles.push('silence')
   const startedAt = env.nowMs
@@ -175,7 +175,7 @@ t.test('deadlines: certainly not written, or open', async t => {
   t.equal(env.timers, 0)
 })
 
-t.test('a read that hears nothing asks another store', async t => {
+t.test('a read without a response tries another store', async t => {
   const { cluster, env, raw } = await warm(one(), 10_000)
   cluster.troubles.push('silence')
   const startedAt = env.nowMs
@@ -183,7 +183,7 @@ t.test('a read that hears nothing asks another store', async t => {
   t.ok(env.nowMs - startedAt < 2100)
 })
 
-t.test('the signal ends waiting and asking', async t => {
+t.test('an abort signal ends backoffs and requests', async t => {
   const { cluster, env, raw } = await warm()
   t.match(await failure(env, raw.put('k', '1', { signal: AbortSignal.abort('no') })), { code: 'Aborted', cause: 'no' })
   t.same(cluster.asked(), [])
@@ -200,7 +200,7 @@ t.test('the signal ends waiting and asking', async t => {
   t.match(await during(true, undefined), { code: 'Aborted', isUndetermined: false }, 'a write in a pause')
 })
 
-t.test('a dead leader: other stores are asked, the new leader is found soon after its election', async t => {
+t.test('after the leader dies, the client tries other stores and finds the new leader soon', async t => {
   const { cluster, env, raw } = await warm()
   cluster.dead.add(1)
   cluster.leaders.set(1, 1) // followers still name the dead one
@@ -228,7 +228,7 @@ t.test('a region known with one replica only: when that dies, PD names the other
   t.ok(cluster.pdAsked.includes('getRegion'))
 })
 
-t.test('a dead leader while PD is down: the replicas that are known are asked on until one leads', async t => {
+t.test('with the leader and PD down, the client tries the known replicas until one leads', async t => {
   const { cluster, env, raw } = await warm()
   cluster.isPdDown = true
   cluster.dead.add(1)
@@ -241,7 +241,7 @@ t.test('a dead leader while PD is down: the replicas that are known are asked on
   t.ok(cluster.pdAsked.includes('getRegion'), 'PD was asked, and not waited for')
 })
 
-t.test('PD down: warm routes go on, cold ones say who is missing', async t => {
+t.test('with PD down, cached routes work and other requests name PD in their error', async t => {
   const { cluster, env, raw } = await warm(one(), 1000)
   cluster.isPdDown = true
   t.equal(text(await env.settle(raw.get('k'))), 'v')
@@ -255,7 +255,7 @@ t.test('PD down: warm routes go on, cold ones say who is missing', async t => {
   t.pass('and comes back')
 })
 
-t.test('a split that PD has not heard of is learnt from the store', async t => {
+t.test('the client learns of a split from the store before PD knows it', async t => {
   const { cluster, env, raw } = await warm()
   cluster.reshape([makeRegion(2, '', 'm', 2), makeRegion(1, 'm', '', 2)])
   await env.settle(Promise.all([raw.put('a', '1'), raw.put('z', '2')]))
@@ -265,7 +265,7 @@ t.test('a split that PD has not heard of is learnt from the store', async t => {
   t.equal(text(await env.settle(cold.raw.get('b'))), '3')
 })
 
-t.test('a replica that has moved and leads, of which PD has not heard, is found by what the stores say', async t => {
+t.test('the client finds a moved leader from the stores\' hints before PD knows it', async t => {
   for (const isOldLeaderGone of [false, true]) {
     const cluster = new FakeCluster([makeRegion(1, '', '', 1, [1, 2])])
     const { env, raw } = await warm(cluster)

@@ -7,7 +7,7 @@ import { useSteadyClock } from '../steady-clock.js'
 
 useSteadyClock()
 
-t.test('a process that ends with open transactions is not kept from it, and gives back what it can', async t => {
+t.test('open transactions do not keep a process alive, and release their locks if they can', async t => {
   const cluster = await startCluster()
   t.teardown(() => cluster.close())
   const library = new URL('../../src/index.js', import.meta.url).href

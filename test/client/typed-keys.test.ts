@@ -64,7 +64,7 @@ t.test('a range has the keys that begin so, and no others', async t => {
   }
 })
 
-t.test('what is no key, or no element, is refused in words', async t => {
+t.test('an invalid key or element is rejected with a message', async t => {
   const seats = txnKeys('seat', text, integer)
   const refused = (run: () => unknown, message: RegExp): void => { t.throws(run, { code: 'InvalidArgument', message }) }
   refused(() => seats.key('A', 1.5), /a whole number of less than 2\^53, not 1.5/)

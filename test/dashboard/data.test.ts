@@ -40,7 +40,7 @@ t.test('keys are decoded: raw, transactional, TiDB\'s rows and indexes, in both 
     [keyLabel(concatBytes(head, rest)), borderLabel(keyText(rest))].every(({ text }) => !/\p{C}/u.test(text))), { numRuns: 1_000 }))
 })
 
-t.test('idle stores are not asked while nobody looks; a busy one is, for the history; viewers share one round', async t => {
+t.test('idle stores are polled only for viewers, busy ones also for the history; viewers share one poll', async t => {
   const board = await boardOf(3, 30)
   await board.run(60)
   t.same(board.vitalsAsked, [])
@@ -60,7 +60,7 @@ t.test('idle stores are not asked while nobody looks; a busy one is, for the his
   t.equal(board.channelsOpen, 0)
 })
 
-t.test('a dead store is named at the next look, a slow one within 30 s; a new leader of PD has the heat, with a gap', async t => {
+t.test('a dead store shows at the next poll, a slow one within 30 s; a new PD leader keeps the heat map, with a gap', async t => {
   const board = await boardOf(4, 40)
   const { model, model: { stores: [slow, dead] } } = board
   model.regions[2]!.writes = 100
@@ -79,7 +79,7 @@ t.test('a dead store is named at the next look, a slow one within 30 s; a new le
   t.same([0, 5].map(at => sum(columns[at]!.counts)), [1_000, 1_000])
 })
 
-t.test('a large cluster: maps aggregate and zoom down to one region, stores are asked in turns, top fits its screen', async t => {
+t.test('a large cluster: maps aggregate and zoom to one region, stores are polled in rotation, top fits its screen', async t => {
   const board = await boardOf(70, 20_000)
   const hot = board.model.regions[12_345]!
   hot.reads = 500
@@ -106,7 +106,7 @@ t.test('a large cluster: maps aggregate and zoom down to one region, stores are 
   t.match(screen.join('\n'), new RegExp(`STORES 10/70[^]*region ${hot.regionId}[^]*LOCK WAITS`))
 })
 
-t.test('of many stores, one that is being emptied comes first with its progress; one that is back need not wait for its turn', async t => {
+t.test('of many stores, a draining one comes first with its progress; one that returns is polled at once', async t => {
   const board = await boardOf(70, 700)
   const { model, model: { stores } } = board
   await board.run(15)
@@ -119,7 +119,7 @@ t.test('of many stores, one that is being emptied comes first with its progress;
   t.match(`store ${first!.storeId}: ${movingText(first!)}`, /^store 61: removing \d+(\.\d)? %, \d+ s left$/)
 })
 
-t.test('readings are kept for an hour; a peak outlives thinning, and time without any is a gap', async t => {
+t.test('readings are kept for an hour; downsampling keeps peaks, and missing readings are a gap', async t => {
   const readings = new Readings()
   for (let second = 0; second <= 7_200; second += second === 6_000 ? 100 : 2) {
     readings.add(1_000 * second, { ...readings.latest, reads: second === 5_002 ? 9 : 1 })
@@ -128,7 +128,7 @@ t.test('readings are kept for an hour; a peak outlives thinning, and time withou
   t.same([atMs[0], atMs.length <= 241, reads.filter(one => one !== 1)], [3_600_000, true, [9, null]])
 })
 
-t.test('a wrong question is told what is allowed', async t => {
+t.test('an invalid request gets an error that lists the allowed values', async t => {
   const board = await boardOf(3, 3)
   for (const [path, query, status, message] of [
     ['heat', 'measure=x', 400, /one of reads, readBytes/], ['heat', 'measure=reads&seconds=3601', 400, /from 10 to 3600/],

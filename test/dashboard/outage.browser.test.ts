@@ -126,7 +126,7 @@ t.test('a phone has the navigation, and tables that need no sideways scrolling',
   t.equal(await page.evaluate('getComputedStyle(document.querySelector("#stores td:nth-child(4)"), "::before").content'), '"Leaders"')
 })
 
-t.test('no figure stays on the page while PD is down or hangs', async t => {
+t.test('no stale value stays on the page while PD is down or hangs', async t => {
   for (const [state, reason] of [['down', 'HTTP status 502'], ['hung', /Waiting for PD|not responding/]] as const) {
     upstream = state
     await t.resolves(viewer.shows('#no-data', reason), state)

@@ -28,7 +28,7 @@ async function boardOf(stores: number, regions: number): Promise<ModelBoard> {
   return board
 }
 
-t.test('refusals are failures, also in the history that is kept while nobody looks', async t => {
+t.test('refusals count as failures, also in the history that is recorded without viewers', async t => {
   const board = await boardOf(3, 150)
   const { model, model: { stores } } = board
   const region = model.regions[0]!
@@ -109,7 +109,7 @@ t.test('coprocessor load follows the coprocessor\'s metrics', async t => {
   t.same(coprocessorLoad(metrics.metrics()), { succeeded: 1, failed: 1, processMs: 250, rows: 900, tasks: 0 })
 })
 
-t.test('every PD member has its own figures, through any member', async t => {
+t.test('every PD member\'s own statistics are available through any member', async t => {
   const cluster = await startCluster({ pd: 3, stores: 1 })
   t.teardown(() => cluster.close())
   const get = async <T>(path: string): Promise<T> => await (await fetch(`http://${cluster.pdStatusAddresses[0]}/dashboard/api/${path}`)).json() as T

@@ -216,7 +216,7 @@ t.test('no error, nothing from elsewhere, no markup out of strings, less than 60
   t.ok(bytes > 50 << 10 && bytes < 600 << 10, `${bytes} bytes`)
 })
 
-t.test('outside a playground there are no buttons; from afar it takes the token; a PD that is gone is told', async t => {
+t.test('fault buttons need a playground, remote access needs the token, and a missing PD is reported', async t => {
   const [file, token] = [join(folder(t), 'token'), createHash('sha256').update('a token').digest('base64')]
   writeFileSync(file, token, { mode: 0o600 })
   const cluster = await startCluster({ stores: 1, pdConfig: { 'security.status-token-file': file } })

@@ -45,7 +45,7 @@ t.test('a store has one fault at a time, and is started once however often that 
   t.same(story, ['kill 1', 'restart 1'])
 })
 
-t.test('a demo in memory is alive in top; its buttons refuse strangers; it ends when asked', async t => {
+t.test('an in-memory demo shows in top, refuses faults from remote clients, and stops on request', async t => {
   const demo = serve(t, ['playground', '--demo', '--in-memory', '--json', '--pd-port', '0'])
   const url = (await demo.line).dashboard as string
   await t.resolves(waitFor('load on the keys of the demo', patienceMs, async () => {
@@ -74,7 +74,7 @@ t.test('a demo in memory is alive in top; its buttons refuse strangers; it ends 
   t.match(screens, '\x1b[?25h\x1b[?1049l', 'the terminal is given back')
 })
 
-t.test('each member of PD has the data, for this machine only; none takes a fault', async t => {
+t.test('each PD member serves the data to loopback only, and none injects faults', async t => {
   const cluster = await startCluster({ stores: 1, pd: 3 })
   t.teardown(() => cluster.close())
   for (const address of cluster.pdStatusAddresses) {

@@ -36,7 +36,7 @@ const read = async (name: string): Promise<string | undefined> => {
 const put = (name: string, value: string, ttl = 0): Promise<Table> =>
   theClient().ask(17, key(name), { bytes: key(name) }, { bytes: text(value) }, { u64: ttl })
 
-t.test('Hello tells who is there', async t => {
+t.test('Hello identifies the server', async t => {
   const client = theClient()
   const pd = await client.pd.hello
   t.same([pd.protocolVersion, pd.role, pd.nodeId], [1, 2, (await client.pd.request(64)).tables(2)[0]?.u64(1)], 'node id: the member id')
@@ -184,7 +184,7 @@ t.test('a watch, by hand: changes behind a cursor, then the next one', async t =
   t.same(told, ['1 watched/1 one', '1 watched/2 two', '2 watched/1 '])
 })
 
-t.test('requests that are wrong are told why and change nothing', async t => {
+t.test('invalid requests get a reason and change nothing', async t => {
   const client = theClient()
   const refused = async (kind: number, ...fields: Parameters<PageClient['ask']>[2][]): Promise<Table> => {
     const error = errorOf(await client.ask(kind, key('w'), ...fields))
@@ -234,7 +234,7 @@ const brokenFrames: Readonly<Record<string, () => Uint8Array>> = {
   'a block with bytes left over': () => frame(19, 1, body(contextOf(1, 1, 1, 1), { bytes: concat(keysBlock([key('x')]), text('?')) })),
 }
 
-t.test('damage ends the connection with a reason, and nothing else', async t => {
+t.test('a malformed frame closes only its connection, with a reason', async t => {
   const addresses = [theCluster().pdAddresses[0]!, theCluster().stores[0]!.address]
   for (const [name, make] of Object.entries(brokenFrames)) {
     for (const address of addresses) {

@@ -16,7 +16,7 @@ import { readyMsMax, residentBytes, startLoad, startProcesses } from './kit.js'
 
 const pauseMs = 5_000
 
-t.test('a leader that slept 5 s answers no read from the past', async t => {
+t.test('a leader that was paused for 5 s serves no stale read', async t => {
   const running = await startProcesses(t, { flags: [] })
   const { cluster, connection } = running
   const { raw } = connection.client
@@ -60,7 +60,7 @@ t.test('histories around paused leaders and followers are linearizable', { skip:
   t.comment(`${run.operations.ok} ok, ${run.operations.fail} refused, ${run.operations.info} unknown; longest gap ${run.longestGapMs} ms`)
 })
 
-t.test('a follower that stands still under load does not fill its leader with memory', async t => {
+t.test('a paused follower under load does not exhaust its leader\'s memory', async t => {
   const running = await startProcesses(t)
   const { cluster, connection } = running
   const leader = await waitFor('a leader', readyMsMax, () => leaderNode(cluster, connection, 'still'))

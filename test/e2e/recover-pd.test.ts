@@ -25,7 +25,7 @@ async function split({ connection, cluster }: Running, key: string): Promise<voi
   await waitReplicated(connection, 3, readyMsMax)
 }
 
-t.test('everything is served again, no id or timestamp comes twice, and what is left of the old PD is obeyed by nobody', async t => {
+t.test('all data is served again, no id or timestamp repeats, and stores reject the old PD', async t => {
   const grpcAddress = `127.0.0.1:${(await loopbackPorts([0]))[0]}`
   const running = await startProcesses(t, { pdFlags: ['--grpc-addr', grpcAddress] })
   const etcd = new EtcdClient(grpcAddress)

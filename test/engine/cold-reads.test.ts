@@ -111,7 +111,7 @@ async function reopened(path: string, write: (engine: RocksEngine) => void | Pro
   return openRocksEngine({ path })
 }
 
-t.test('what is in no cache is cold, until a read thread has brought it in', async t => {
+t.test('an uncached read reports a cache miss until a read thread has loaded the block', async t => {
   const folder = temporaryFolder()
   const engine = await reopened(join(folder.path, 'db'), engine => { engine.write(rows(5000, () => new Uint8Array(100))) })
   const some = key('00001234')
@@ -135,7 +135,7 @@ t.test('what is in no cache is cold, until a read thread has brought it in', asy
   folder.remove()
 })
 
-t.test('a memtable alone is hot', async t => {
+t.test('a read from the memtable is never a cache miss', async t => {
   const { engine, end } = rocks()
   engine.write(put('a=1'))
   t.equal(text(engine.tryGet(Cf.Default, key('a')) as Uint8Array), '1')
@@ -146,7 +146,7 @@ t.test('a memtable alone is hot', async t => {
   await end()
 })
 
-t.test('no multi-get reads more than it may answer, however often a key is named', async t => {
+t.test('a multi-get reads no more than its response may hold, however often a key repeats', async t => {
   const { engine, end } = rocks()
   const mib = 1 << 20
   engine.write(rows(4, i => new Uint8Array(mib).fill(i)))
@@ -171,7 +171,7 @@ t.test('no multi-get reads more than it may answer, however often a key is named
   await end()
 })
 
-t.test('a field of deleted keys ends a page, which says where to go on, and no row is lost or doubled', async t => {
+t.test('a long run of deleted keys ends a page with a resume key, and no row is lost or repeated', async t => {
   const { engine, end } = rocks()
   const count = 300_000
   const name = (i: number): Uint8Array => key(String(i).padStart(8, '0'))
@@ -209,7 +209,7 @@ t.test('a field of deleted keys ends a page, which says where to go on, and no r
   await end()
 })
 
-t.test('the queue of reads is bounded, and says so', async t => {
+t.test('the read queue is bounded, and reports when it is full', async t => {
   const folder = temporaryFolder()
   const engine = await reopened(join(folder.path, 'db'), engine => { engine.write(rows(10, () => new Uint8Array(9))) })
   let accepted = 0

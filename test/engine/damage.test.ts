@@ -34,7 +34,7 @@ const later = (engine: RocksEngine, at: Uint8Array): Promise<string> => new Prom
   engine.getLater(Cf.Default, at, wholeValue, result => { resolve(result.ok ? 'ok' : result.error.code) })
 })
 
-t.test('a damaged block fails the reads of its rows by name, and what else is there is served', async t => {
+t.test('a damaged block fails the reads of its rows with a typed error, and other rows are served', async t => {
   const folder = temporaryFolder()
   const path = join(folder.path, 'db')
   await damagedFolder(path, file => { file.fill(0x5a, 5000, 5050) })
@@ -115,7 +115,7 @@ t.test('range tombstones in the memtable are bounded: small ranges go row by row
   folder.remove()
 })
 
-t.test('cancel tokens come back', async t => {
+t.test('cancel tokens are released', async t => {
   const all: number[] = []
   for (let token = takeCancelToken(); token !== 0; token = takeCancelToken()) all.push(token)
   t.equal(all.length, 1024)

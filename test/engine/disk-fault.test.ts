@@ -72,7 +72,7 @@ void t.test('a failed sync ends the process at once and is never retried', async
   folder.remove()
 })
 
-void t.test('what a failed sync left in the page cache is on disk before anybody builds on it', async t => {
+void t.test('data that a failed sync left in the page cache is synced before it is used', async t => {
   const folder = temporaryFolder()
   const library = buildShim(folder.path)
   for (const nth of isLong ? [4, 6, 9, 12, 33] : [6, 12]) {

@@ -429,7 +429,7 @@ void t.test('a page of rows becomes the batch that puts them', t => {
   t.end()
 })
 
-void t.test('many staged rows are several files, which go when they are ingested or discarded', async t => {
+void t.test('many staged rows become several files, which are deleted after an ingest or a discard', async t => {
   const { path, remove } = temporaryFolder()
   t.teardown(remove)
   const engine = openRocksEngine({ path })

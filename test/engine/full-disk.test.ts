@@ -22,7 +22,7 @@ function run(t: Test, scenario: 'tables' | 'stopped' | 'manifest', files: string
   return JSON.parse(result.stdout || '{}')
 }
 
-t.test('a flush that finds no room is made up for; reads and writes go on in memory', t => {
+t.test('a flush that fails for lack of space is retried; reads and writes continue in memory', t => {
   t.same(run(t, 'tables', '.sst'), {
     'full': true, 'flushed while full': false, 'read while full': 'a! b!', 'removed while full': '-',
     'flushed with room': true, 'room again': true, 'kept': '- b! c!', 'after a close on a full disk': 'b c',
@@ -30,12 +30,12 @@ t.test('a flush that finds no room is made up for; reads and writes go on in mem
   t.end()
 })
 
-t.test('writes that failed flushes have stopped resume when there is room', t => {
+t.test('writes that failed flushes have stopped resume when there is free space', t => {
   t.same(run(t, 'stopped', '.sst'), { 'stopped': true, 'written with room': true, 'kept': 'b!' })
   t.end()
 })
 
-t.test('a manifest that finds no room is a failure with a name; what was flushed before is there afterwards', t => {
+t.test('a manifest write without free space fails with a typed error, and earlier flushes survive', t => {
   t.match(run(t, 'manifest', 'MANIFEST'), { 'error': /manifest finds no room/, 'after a restart': 'a!' })
   t.end()
 })

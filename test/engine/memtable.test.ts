@@ -24,7 +24,7 @@ function keysOf(count: number): Uint8Array[] {
   return [...keys.values()]
 }
 
-void t.test('every key has its place, whatever it shares with others, and its newest value', async t => {
+void t.test('keys with shared prefixes keep their order and their newest values', async t => {
   const folder = temporaryFolder()
   const engine = openRocksEngine({ path: folder.path })
   const keys = keysOf(rounds(10_000, 50_000))
@@ -42,7 +42,7 @@ void t.test('every key has its place, whatever it shares with others, and its ne
   folder.remove()
 })
 
-void t.test('a reader in another thread meets each row that was there when he began, once and in order', async t => {
+void t.test('a reader in another thread sees each row that existed at its start, once and in order', async t => {
   const folder = temporaryFolder()
   const engine = openRocksEngine({ path: folder.path })
   const job: Job = { path: folder.path, kind: 'watch', snapshot: 0, cancelToken: 0 }

@@ -138,7 +138,7 @@ void t.test('a changed byte before the durable end is an error that names the re
   folder.remove()
 })
 
-void t.test('holes of other shapes are told', async t => {
+void t.test('other kinds of holes are reported', async t => {
   const folder = temporaryFolder()
   const dir = join(folder.path, 'log')
   const copy = join(folder.path, 'copy')
@@ -196,7 +196,7 @@ void t.test('after a clean close, or a quiet moment, even the last batch is know
   folder.remove()
 })
 
-void t.test('unsynced batches of a dead life never come back', async t => {
+void t.test('unsynced batches of a crashed process never reappear', async t => {
   const folder = temporaryFolder()
   const dir = join(folder.path, 'log')
   const copy = join(folder.path, 'copy')
@@ -283,7 +283,7 @@ void t.test('segments are freed and recycled, stragglers move, a pinned one is n
   folder.remove()
 })
 
-void t.test('a fresh log asks little of the disk before its first group is durable', async t => {
+void t.test('a new log does little I/O before its first group is durable', async t => {
   const folder = temporaryFolder()
   const log = openNativeRaftLog({ dir: join(folder.path, 'log'), idleMarkMs: 0 })
   await durable(log, batch => batch.entries(region(1), entries(1, 1, 1)))

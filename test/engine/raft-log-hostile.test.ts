@@ -31,7 +31,7 @@ function lies(segment: number, seal: (segment: number) => Seal): Buffer {
 }
 
 for (const [kind, seal] of [['of format 1', plainSeal], ['with a guessed secret', (n: number) => keyedSeal({ low: 0n, high: 0n }, n)]] as const) {
-  void t.test(`values that pose as groups ${kind}, in recycled segments, are not believed`, async t => {
+  void t.test(`values that imitate groups ${kind}, in recycled segments, are rejected`, async t => {
     const folder = temporaryFolder()
     const dir = join(folder.path, 'log')
     const copy = join(folder.path, 'copy')
@@ -71,7 +71,7 @@ for (const [kind, seal] of [['of format 1', plainSeal], ['with a guessed secret'
   })
 }
 
-void t.test('hostile tails: none refused, nothing believed', async t => {
+void t.test('forged tails: every log opens, and no forged record is accepted', async t => {
   const seed = 90210
   const count = rounds(400, 2_000)
   const outcome = await fuzzLog({ seed, count })
@@ -79,7 +79,7 @@ void t.test('hostile tails: none refused, nothing believed', async t => {
   t.ok(outcome.headers > 10 * count, `seed ${seed}: ${outcome.headers} headers`)
 })
 
-void t.test('the tag is SipHash-2-4, and the page tells how the files are sealed', async t => {
+void t.test('the tag is SipHash-2-4, and the documentation describes how files are sealed', async t => {
   // Aumasson and Bernstein, appendix A.
   const key = { low: 0x0706050403020100n, high: 0x0f0e0d0c0b0a0908n }
   t.equal(sipHash(key, Uint8Array.from({ length: 15 }, (_, i) => i)), 0xa129ca6149be45e5n)
@@ -126,7 +126,7 @@ void t.test('no two logs have one secret; without its secret a log is refused', 
   folder.remove()
 })
 
-void t.test('counters that cannot go on fail in words', async t => {
+void t.test('an exhausted counter fails with a message', async t => {
   const folder = temporaryFolder()
   const forge = async (fields: { sequence?: bigint; incarnation?: number }): Promise<string> => {
     const dir = join(folder.path, `${fields.sequence}-${fields.incarnation}`)
@@ -171,7 +171,7 @@ void t.test('counters that cannot go on fail in words', async t => {
   folder.remove()
 })
 
-void t.test('files that are not the log\'s are left alone; impossible ones are told', async t => {
+void t.test('foreign files are left alone, and impossible ones are reported', async t => {
   const folder = temporaryFolder()
   const dir = join(folder.path, 'log')
   const log = open(dir)
@@ -200,7 +200,7 @@ void t.test('files that are not the log\'s are left alone; impossible ones are t
   folder.remove()
 })
 
-void t.test('numbers that JavaScript cannot count are in no record that is believed', async t => {
+void t.test('a record with a number beyond JavaScript\'s safe range is rejected', async t => {
   const folder = temporaryFolder()
   for (const at of [16, 24, 32]) {
     const dir = join(folder.path, String(at))

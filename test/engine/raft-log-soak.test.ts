@@ -113,7 +113,7 @@ void t.test('entries are evicted in order, also after appends were forgotten', t
   t.end()
 })
 
-void t.test('the room of the log in memory is given back', t => {
+void t.test('the in-memory log releases its space', t => {
   const space = new MemLogSpace(64 << 10)
   const last = new Array<number>(regions + 1).fill(0)
   const live: number[] = []

@@ -60,7 +60,7 @@ async function livesOn(t: Test, dir: string, wanted: string): Promise<void> {
   await last.close()
 }
 
-void t.test('a folder of every format opens and lives on', async t => {
+void t.test('a folder of every format opens and accepts writes', async t => {
   const folder = temporaryFolder()
   for (const version of [1, 2]) {
     const wanted = golden(version)
@@ -74,7 +74,7 @@ void t.test('a folder of every format opens and lives on', async t => {
   folder.remove()
 })
 
-void t.test('an upgrade may end at every step', async t => {
+void t.test('an upgrade may be interrupted at every step', async t => {
   const folder = temporaryFolder()
   const old = golden(1)
   const wanted = old.described.join('\n')
@@ -110,7 +110,7 @@ void t.test('an upgrade may end at every step', async t => {
   folder.remove()
 })
 
-void t.test('lies in an old folder do not stop its upgrade', async t => {
+void t.test('forged records in an old folder do not stop its upgrade', async t => {
   const folder = temporaryFolder()
   const old = golden(1)
   const dir = join(folder.path, 'log')

@@ -113,7 +113,7 @@ t.test('while another thread writes, a row never goes back and a batch of keys i
   await end()
 })
 
-t.test('more rows than there is memory for, and rows of all lengths, are what they are', async t => {
+t.test('the cache returns correct rows of all lengths, also beyond its capacity', async t => {
   const folder = temporaryFolder()
   const engine = openRocksEngine({ path: join(folder.path, 'db'), blockCacheBytes: 1 << 20 })
   const lengthOf = (i: number): number => i * 7919 % 5000

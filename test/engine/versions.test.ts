@@ -78,7 +78,7 @@ async function fill(engine: Engine, histories: readonly KeyHistory[]): Promise<v
 }
 
 for (const kind of kinds) {
-  t.test(`${kind.name}: what goes by itself, what is left to the loop, and what is there afterwards`, async t => {
+  t.test(`${kind.name}: which versions compaction deletes, which the store must delete, and which remain`, async t => {
     const { engine, remove } = kind.open()
     t.teardown(remove)
     const random = seededRandom(7)
@@ -143,7 +143,7 @@ for (const kind of kinds) {
   })
 }
 
-t.test('files that old versions make worth it are found and rewritten, and give their room back', async t => {
+t.test('files with many old versions are found and compacted, which frees their space', async t => {
   const folder = temporaryFolder()
   const engine = openRocksEngine({ path: folder.path })
   t.teardown(async () => {

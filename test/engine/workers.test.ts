@@ -139,7 +139,7 @@ void t.test('process exit during a worker scan, and without any close, is clean'
   t.end()
 })
 
-void t.test('open, use and close many times: memory, handles and threads stay', async t => {
+void t.test('many cycles of open, use and close leak no memory, handles or threads', async t => {
   const folder = temporaryFolder()
   const engine = openRocksEngine({ path: join(folder.path, 'kept') })
   fill(engine, 0, 2000)

@@ -9,7 +9,7 @@ import { codecOf } from '../../src/gateway/grpc/proto-codec.js'
 const scans = codecOf<kvrpcpb.ScanRequest>('kvrpcpb.ScanRequest')
 const times = codecOf<Timestamp>('pdpb.Timestamp')
 
-t.test('64 bits are whole, with and without a sign', async t => {
+t.test('signed and unsigned 64-bit values round-trip', async t => {
   const version = 0xffff_ffff_ffff_ffffn
   t.equal(scans.decode(scans.encode({ version })).version, version)
   t.equal(scans.decode(scans.encode({ version: (1n << 59n) + 1n })).version, (1n << 59n) + 1n)
@@ -74,7 +74,7 @@ t.test('what a message leaves out has its default', async t => {
   t.throws(() => scans.decode(Uint8Array.of(0x12, 0xff)), 'bytes that end too early are no message')
 })
 
-t.test('the checksum is that of the field', async t => {
+t.test('the checksum is the standard CRC-64', async t => {
   t.equal(crc64(Buffer.from('123456789')), 0x995d_c9bb_df19_39fan)
   t.equal(crc64(Buffer.from('12345'), Buffer.from('6789')), 0x995d_c9bb_df19_39fan, 'parts are one text')
 })

@@ -86,13 +86,13 @@ t.test('a scan is as long as it was asked for, unless the region ends', async t 
   t.equal(namesOf((await KvScan({ ...scanRequest, ...down, limit: 100 }, caller)).pairs).split(' ').at(-1), '1', 'downwards it ends where the region starts')
 })
 
-t.test('a sample is every so manieth row, whatever the pages are', async t => {
+t.test('a sample is every nth row, whatever the page size', async t => {
   const { KvScan } = readCommands(callsOn(pagedStore(20)))
   t.equal(namesOf((await KvScan({ ...scanRequest, sampleStep: 4 }, caller)).pairs), '0 4 8 12 16')
   t.equal(namesOf((await KvScan({ ...scanRequest, sampleStep: 4, limit: 2 }, caller)).pairs), '0 4')
 })
 
-t.test('a batch get answers all keys', async t => {
+t.test('a batch get returns all keys', async t => {
   const { KvBatchGet } = readCommands(callsOn(pagedStore(0)))
   const keys = Array.from({ length: 7 }, (_, at) => key('x', String(at)))
   t.equal(namesOf((await KvBatchGet({ context, keys, version: 9n, needCommitTs: false }, caller)).pairs), '0 1 2 3 4 5 6')
@@ -114,7 +114,7 @@ t.test('a scan and a batch get return 80 MiB whole, and refuse more than a respo
   t.match((await endless.KvBatchGet(repeated, caller)).error?.abort, /answerBytesMax exceeded/)
 })
 
-t.test('an error beside which the other keys are not told is an error of the whole answer', async t => {
+t.test('an error that leaves other keys unread fails the whole response', async t => {
   const lock = {
     primaryLock: key('x', '1'), lockVersion: ts(5n), key: key('x', '1'), lockTtl: 1n, txnSize: 1n, lockType: 'Put', lockForUpdateTs: ts(0n),
     useAsyncCommit: true, minCommitTs: ts(6n), secondaries: [],
@@ -138,13 +138,13 @@ const failing = (...errors: ServerError[]): RpcHandlers => ({
 const busy: ServerError = { kind: 'ServerIsBusy', reason: 'full', backoffMs: 50 }
 const rawGet = { context, key: key('r', 'a'), cf: '' }
 
-t.test('a client is not told of a moment\'s crowd, but of one that stays', async t => {
+t.test('a brief overload is hidden from the client, and a lasting one is reported', async t => {
   t.same((await rawCommands(callsOn(failing(busy, busy, busy))).RawGet(rawGet, caller)).value, Uint8Array.of(1))
   const stays = await rawCommands(callsOn(failing(...new Array<ServerError>(100).fill(busy)))).RawGet(rawGet, caller)
   t.equal(stays.regionError?.serverIsBusy?.reason, 'full')
 })
 
-t.test('what clients have under way at a time is bounded, and room comes back', async t => {
+t.test('requests in flight are bounded, and their slots are released', async t => {
   let answer = (): void => {}
   const { RawGet } = bounded(rawCommands(callsOn({
     RawGet: (_request, respond) => { answer = () => { respond(ok({ value: Uint8Array.of(1) })) } },
@@ -158,7 +158,7 @@ t.test('what clients have under way at a time is bounded, and room comes back', 
   t.same((await second).value, Uint8Array.of(1))
 })
 
-t.test('who means another store, region or cluster is told', async t => {
+t.test('a request for another store, region or cluster gets an error', async t => {
   const { RawGet, RawScan } = rawCommands(callsOn(failing()))
   const get = (more: Partial<typeof context>): ReturnType<typeof RawGet> => RawGet({ ...rawGet, context: { ...context, ...more } }, caller)
   t.match((await get({ peer: { id: 1n, storeId: 2n, role: 0, isWitness: false } })).regionError?.storeNotMatch, { requestStoreId: 2n, actualStoreId: 1n })
@@ -168,7 +168,7 @@ t.test('who means another store, region or cluster is told', async t => {
   t.ok(regionError?.raftEntryTooLarge, 'an answer without a place for errors has one that clients do not pass over')
 })
 
-t.test('what a client says of its priority, and of who may answer a read, reaches the store', async t => {
+t.test('a client\'s priority and replica-read flags reach the store', async t => {
   const heard: unknown[] = []
   const { RawGet } = rawCommands(callsOn({
     RawGet: (request, respond) => {
@@ -194,7 +194,7 @@ t.test('every reason why a store does not serve a region has its own field, as T
   }
 })
 
-t.test('each refusal has its place', async t => {
+t.test('each kind of refusal has its response field', async t => {
   const answer = async (error: ServerError): Promise<Awaited<ReturnType<ReturnType<typeof rawCommands>['RawGet']>>> =>
     await rawCommands(callsOn(failing(error))).RawGet(rawGet, caller)
   const region = { regionId: regionId(7), startKey: Uint8Array.of(1), endKey: Uint8Array.of(2), epoch: { confVer: 3, version: 4 }, peers: [] }
@@ -208,7 +208,7 @@ t.test('each refusal has its place', async t => {
 })
 
 
-t.test('a read index is asked of the leader, and a lock in its memory is answered instead', async t => {
+t.test('a read index request goes to the leader, which returns an in-memory lock if there is one', async t => {
   const locked = { kind: 'Locked', lock: { key: key('x', 'b'), lockType: 'Put' } } as unknown as KeyError
   const { ReadIndex } = readCommands(callsOn({
     KvReadIndex: ({ context: { extras }, reads }, respond) => {

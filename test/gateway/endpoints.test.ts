@@ -24,7 +24,7 @@ t.teardown(() => { open.close() })
 const { pd, tikv, store, members: { header, leader }, timestamp, contextOf } = open
 const raw = (name: string): Buffer => Buffer.from(`r\0\0\0${name}`)
 
-t.test('members and stores have the addresses of their doors, and these are well', async t => {
+t.test('members and stores advertise their gRPC addresses, which are healthy', async t => {
   t.same(leader?.clientUrls, [`http://${door}`])
   t.equal(store.address, cluster.stores[0]?.grpcAddress)
   t.ok(await Health.isServing(door))
@@ -35,7 +35,7 @@ t.test('members and stores have the addresses of their doors, and these are well
   t.same((await pd.call('GetClusterInfo', {})).serviceModes, [1])
 })
 
-t.test('a read index is behind what was written before it', async t => {
+t.test('a read index covers earlier writes', async t => {
   const context = await contextOf(raw('index'))
   const index = async (): Promise<bigint> => (await tikv.call('ReadIndex', { context, startTs: await timestamp() })).readIndex
   const before = await index()
@@ -52,7 +52,7 @@ t.test('PD has its pages at the same port; a store has none', async t => {
   await t.rejects(fetch(`http://${store.address}/`))
 })
 
-t.test('timestamps come in order, as many as were asked for', async t => {
+t.test('timestamps come in order, in the requested number', async t => {
   const stream = pd.stream('Tso')
   const codec = codecOf<TsoRequest>('pdpb.TsoRequest')
   const counts = [1, 100, 7]
@@ -87,7 +87,7 @@ t.test('two phases; a reader meets the lock, then the value', async t => {
   t.match((await tikv.call('KvGet', { context: { ...context, apiVersion: 0 }, key: key('a'), version: 1n })).error?.abort, /API version V2/)
 })
 
-t.test('a batch answers each command under its id', async t => {
+t.test('a batch responds to each command under its id', async t => {
   const context = await contextOf(raw('a'))
   const stream = tikv.stream('BatchCommands')
   stream.write(codecOf<BatchCommandsRequest>('tikvpb.BatchCommandsRequest').encode({
@@ -104,7 +104,7 @@ t.test('a batch answers each command under its id', async t => {
   t.ok(answers.get(9n)?.RawGet?.regionError, 'without a region there is nothing to read')
 })
 
-t.test('what is no batch ends the stream in words', async t => {
+t.test('an invalid batch ends the stream with a message', async t => {
   const stream = tikv.stream('BatchCommands')
   stream.write(Buffer.from([0xff, 0xff]))
   await t.rejects(answersOf(stream, 'tikvpb.BatchCommandsResponse', 1), /INVALID_ARGUMENT/)
@@ -154,7 +154,7 @@ t.test('PD splits regions at keys of several of them', async t => {
   t.match(await pd.call('GetOperator', { header, regionId: 99_999n }), { header: { error: { message: /no recent operator/ } } })
 })
 
-t.test('a range goes in all regions, whatever stands there, and whichever store is asked', async t => {
+t.test('a range is destroyed in all regions, whatever it holds and whichever store gets the call', async t => {
   const committed = async (...names: readonly string[]): Promise<void> => {
     for (const name of names) {
       const [context, startVersion] = [await contextOf(key(name)), await timestamp()]
@@ -192,7 +192,7 @@ t.test('the external timestamp grows, up to the present', async t => {
   t.equal((await pd.call('GetExternalTimestamp', { header })).timestamp, now)
 })
 
-t.test('what clients ask PD to remember', async t => {
+t.test('PD stores metadata for clients', async t => {
   const etcd = new GrpcClient<KVService>(door, 'etcdserverpb.KV')
   const members = new GrpcClient<ClusterService>(door, 'etcdserverpb.Cluster')
   const keyspaces = new GrpcClient<KeyspaceService>(door, 'keyspacepb.Keyspace')
@@ -211,7 +211,7 @@ t.test('what clients ask PD to remember', async t => {
   t.equal((await keyspaces.call('LoadKeyspace', { header, name: 'other' })).header?.error?.type, 9)
 })
 
-t.test('safe points: the lowest need counts, and none goes back', async t => {
+t.test('safe points: the lowest one counts, and none goes back', async t => {
   const need = async (service: string, point: bigint, TTL = 100n): Promise<string> => {
     const { serviceId, minSafePoint } = await pd.call('UpdateServiceGCSafePoint', { header, serviceId: Buffer.from(service), TTL, safePoint: point })
     return `${Buffer.from(serviceId).toString()} ${minSafePoint}`
@@ -234,7 +234,7 @@ t.test('safe points: the lowest need counts, and none goes back', async t => {
   t.equal(await saved(), '60', 'or as it is, when that is more')
 })
 
-t.test('whichever member is asked tells of the doors of all', async t => {
+t.test('every member lists the gRPC addresses of all members', async t => {
   const group = await startCluster({ stores: 1, pd: 3, storeConfig: { 'server.grpc-addr': anyPort }, pdConfig: { 'grpc-addr': anyPort } })
   t.teardown(() => group.close())
   const members = group.pdGrpcAddresses.map(address => new GrpcClient<PDService>(address, 'pdpb.PD'))

@@ -8,7 +8,7 @@ import { GrpcClient } from './grpc-client.js'
 
 useSteadyClock()
 
-t.test('each door tells of all, and answers for the leader', async t => {
+t.test('each member\'s gRPC server lists all members, and serves the leader\'s calls', async t => {
   const cluster = await startCluster({ stores: 1, pd: 3, pdConfig: { 'grpc-addr': '127.0.0.1:0' } })
   t.teardown(() => cluster.close())
   for (const door of cluster.pdGrpcAddresses) {

@@ -25,7 +25,7 @@ const prewrite = (startVersion: bigint, names: readonly string[], value: string,
 const commit = async (startVersion: bigint, names: readonly string[], commitVersion: bigint): Promise<unknown> =>
   (await tikv.call('KvCommit', { context, keys: names.map(key), startVersion, commitVersion })).error
 
-t.test('async commits under way on one key of a hundred hide none of the others, whichever way one reads', async t => {
+t.test('an async commit in progress on one key of a hundred hides none of the others, for any kind of read', async t => {
   const names = Array.from({ length: 100 }, (_, at) => `many/${String(at).padStart(3, '0')}`)
   const loaded = await timestamp()
   t.same((await prewrite(loaded, names, '0')).errors, [])
@@ -64,7 +64,7 @@ t.test('async commits under way on one key of a hundred hide none of the others,
   t.ok(met < 75, 'some were answered')
 })
 
-t.test('a prewrite that is repeated after others have committed it is told so, though somebody else has the key', async t => {
+t.test('a repeated prewrite of a committed transaction reports the commit, although another transaction has locked the key', async t => {
   const names = ['late/a', 'late/z']
   const startVersion = await timestamp()
   const { minCommitTs } = await prewrite(startVersion, names, 'mine', { useAsyncCommit: true })
@@ -79,7 +79,7 @@ t.test('a prewrite that is repeated after others have committed it is told so, t
   t.match((await tikv.call('MvccGetByKey', { context, key: key('late/z') })).info?.lock, undefined)
 })
 
-t.test('timestamps of the future are refused wherever they stand, and leave everybody else alone', async t => {
+t.test('future timestamps are refused in every field, and do not affect other clients', async t => {
   const now = await timestamp()
   const lock = { context, startVersion: now, primaryLock: key('f'), lockTtl: 1n, mutations: [{ op: 4, key: key('f') }], returnValues: true }
   const some = { context, keys: [key('f')] }

@@ -77,7 +77,7 @@ async function until(isTrue: () => boolean | Promise<boolean>): Promise<void> {
   while (!await isTrue()) await new Promise(resolve => { setTimeout(resolve, 10) })
 }
 
-t.test('each holds a part of what the others have left, so there is always some for the next', async t => {
+t.test('each connection takes a share of the free memory, so some is always left for the next', async t => {
   const { address, answers } = await open()
   const client = new GrpcClient<TikvService>(address, 'tikvpb.Tikv')
   t.teardown(() => { client.close() })
@@ -98,7 +98,7 @@ t.test('each holds a part of what the others have left, so there is always some 
   await until(() => answers.heldBytes === 0)
 })
 
-t.test('who reads has all of it, however much that is', async t => {
+t.test('a client that reads its responses gets them whole, whatever their size', async t => {
   const { address, answers } = await open()
   const client = new GrpcClient<TikvService>(address, 'tikvpb.Tikv')
   t.teardown(() => { client.close() })

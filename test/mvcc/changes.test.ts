@@ -26,7 +26,7 @@ const textsOf = (changes: readonly Change[]): string[] => packChanges(changes).u
   `${readU64(value, 1) >> 18n} ${fromUtf8(key)}${value[0] === 2 ? ' gone' : `=${fromUtf8(value.subarray(changeHeaderBytes))}`}`)
 const all = emptyBytes
 
-t.test('changes are told when nothing can come before them any more, in the order of commits', t => {
+t.test('changes are delivered in commit order, once no earlier commit can appear', t => {
   const log = new ChangeLog(1 << 20)
   log.begin(tsAt(10))
   const rollback = entry('d', tsAt(12), newRollback(tsAt(12), true))
@@ -43,7 +43,7 @@ t.test('changes are told when nothing can come before them any more, in the orde
   t.end()
 })
 
-t.test('an answer may end within a transaction: the cursor says where', t => {
+t.test('a response may end within a transaction, with a cursor', t => {
   const log = new ChangeLog(1 << 20)
   log.begin(tsAt(1))
   for (const name of ['a', 'b', 'c']) log.apply(put(name, tsAt(2), name))
@@ -58,7 +58,7 @@ t.test('an answer may end within a transaction: the cursor says where', t => {
   t.end()
 })
 
-t.test('a log is bounded: what is older than it reaches is somebody else\'s to find', t => {
+t.test('the change log is bounded, and reports requests for older changes', t => {
   const log = new ChangeLog(1_000)
   t.equal(log.reaches(afterAll(tsAt(99))), false)
   log.begin(tsAt(1))

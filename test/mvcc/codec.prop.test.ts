@@ -32,7 +32,7 @@ const anyWrite: fc.Arbitrary<Write> = fc.record({
   isProtected: fc.boolean(), hasOverlappedRollback: fc.boolean(), gcFence: fc.option(anyTs, { nil: undefined }), lastChange, txnSource: u64,
 })
 
-t.test('the encoding of keys is that of the field', async t => {
+t.test('keys use the standard memcomparable encoding', async t => {
   const vectors = [
     ['', '0000000000000000f7'], ['abc', '6162630000000000fa'], ['abcdefgh', '6162636465666768ff0000000000000000f7'],
   ] as const
@@ -46,7 +46,7 @@ t.test('the encoding of keys is that of the field', async t => {
   t.equal(toHex(versionKey(emptyBytes, ts(445644800000000005n))), 'f9d0c06a5ffffffa', 'a timestamp stands behind it, descending')
 })
 
-t.test('timestamps and numbers come back, newer timestamps sort first', async () => {
+t.test('timestamps and numbers round-trip, and newer timestamps sort first', async () => {
   fc.assert(fc.property(anyTs, anyTs, fc.integer({ min: 0, max: 9 }), (left, right, at) => {
     const bytes = new Uint8Array(20)
     writeTs(bytes, at, left)
@@ -75,15 +75,15 @@ t.test('versions of a key stand together, newest first, before the next key', as
   }))
 })
 
-t.test('locks come back from their bytes', async t => {
+t.test('locks round-trip through their encoding', async t => {
   fc.assert(fc.property(anyLock, lock => { t.same(describeLock(decodeLock(encodeLock(lock))), describeLock(lock)) }), { numRuns: 500 })
 })
 
-t.test('writes come back from their bytes', async t => {
+t.test('writes round-trip through their encoding', async t => {
   fc.assert(fc.property(anyWrite, write => { t.same(describeWrite(decodeWrite(encodeWrite(write))), describeWrite(write)) }), { numRuns: 500 })
 })
 
-t.test('bytes that are no record are corruption, never another record\'s length', async t => {
+t.test('bytes that are not a record are reported as corruption', async t => {
   fc.assert(fc.property(anyLock, anyWrite, fc.nat(), fc.nat(255), (lock, write, at, byte) => {
     for (const [encoded, decode] of [[encodeLock(lock), decodeLock], [encodeWrite(write), decodeWrite]] as const) {
       t.throws(() => decode(encoded.subarray(0, at % encoded.length)), { code: 'corruption' }, 'cut')
@@ -99,7 +99,7 @@ t.test('bytes that are no record are corruption, never another record\'s length'
   }), { numRuns: 200 })
 })
 
-t.test('the text of bytes is readable where it can be and comes back always', async t => {
+t.test('the text form of bytes is readable where possible, and always round-trips', async t => {
   t.equal(bytesText(Buffer.from('row/1')), 'row/1')
   t.equal(bytesText(Buffer.from('0x')), '0x3078')
   t.equal(bytesText(emptyBytes), '0x')
@@ -107,7 +107,7 @@ t.test('the text of bytes is readable where it can be and comes back always', as
   fc.assert(fc.property(fc.string({ maxLength: 5 }), text => toHex(parseBytes(bytesText(Buffer.from(text)))) === Buffer.from(text).toString('hex')))
 })
 
-t.test('where native code finds what it needs', async t => {
+t.test('field offsets are those that the native code expects', async t => {
   const startTs = 0x0102030405060708n as Ts
   const lock = encodeLock({
     type: LockType.Put, primary: Buffer.from('pk'), startTs, ttl: 3000n, shortValue: Buffer.from('v'), forUpdateTs: tsZero, txnSize: 2n,

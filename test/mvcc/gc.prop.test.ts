@@ -42,7 +42,7 @@ function compactSome(engine: MemEngine, horizon: Ts, random: Random): void {
 }
 
 /** Nobody can tell the difference who reads at the horizon or above. */
-t.test('whatever goes in whatever order, a reader at the horizon or above finds the same', async t => {
+t.test('GC in any order does not change reads at or above the horizon', async t => {
   for (let seed = 1; seed <= seeds; seed++) {
     const random = seededRandom(seed)
     const histories = randomHistories(random)
@@ -78,14 +78,14 @@ const verdicts = (horizon: number, ...rows: readonly Row[]): string => {
   return rows.map(row => rule.classify(row)).join(' ')
 }
 
-t.test('the version that the horizon sees stays, to the tick', async t => {
+t.test('the version that is visible at the horizon is kept', async t => {
   const rows = [at(50, put(49)), at(40, put(39)), at(30, put(29))]
   t.equal(verdicts(40, ...rows), 'keep keep drop', 'exactly at the horizon')
   t.equal(verdicts(39, ...rows), 'keep keep keep')
   t.equal(verdicts(50, ...rows), 'keep drop drop')
 })
 
-t.test('a Delete goes last, and with it all that it hides', async t => {
+t.test('a Delete record is removed last, with the versions that it hides', async t => {
   const rows = [at(50, deleted(49)), at(40, put(39, null)), at(30, put(29))]
   t.equal(verdicts(50, ...rows), 'end drop drop')
   t.equal(verdicts(49, ...rows), 'keep keep drop')
@@ -93,19 +93,19 @@ t.test('a Delete goes last, and with it all that it hides', async t => {
     ['2 50', '0 39', '2 40', '2 30'], 'long values as well')
 })
 
-t.test('rollbacks, protected or not, marks on records of others, and Locks go: who began below the horizon is refused', async t => {
+t.test('rollbacks and Lock records are collected, and transactions that began below the horizon are refused', async t => {
   const marked = { ...put(35), hasOverlappedRollback: true, gcFence: tsZero }
   t.equal(verdicts(50, at(50, newRollback(ts(50n), true)), at(45, locked(44)), at(40, marked), at(35, { ...marked, gcFence: ts(40n) })), 'drop drop keep drop')
   t.equal(verdicts(49, at(50, newRollback(ts(50n), true))), 'keep')
 })
 
-t.test('a record that a late rewriting brought back is nothing to whoever may still read', async t => {
+t.test('a record that a late rewrite restored is invisible to all valid readers', async t => {
   const ghost = at(20, { ...put(19), hasOverlappedRollback: true, gcFence: ts(30n) })
   t.equal(verdicts(30, ghost, at(10, put(9))), 'end drop')
   t.equal(verdicts(29, ghost, at(10, put(9))), 'keep drop', 'below its fence it counts')
 })
 
-t.test('what last-change points at is kept, or is a Delete that has gone', async t => {
+t.test('the target of last-change is kept, or is a collected Delete', async t => {
   const rows = [at(60, locked(59, changeAt(20n, 9))), at(20, deleted(19)), at(10, put(9))]
   const engine = engineWith(rows.map(row => ({ cf: Cf.Write, ...row })))
   remove(engine, garbageOf(rows, ts(50n)))
@@ -114,7 +114,7 @@ t.test('what last-change points at is kept, or is a Delete that has gone', async
   t.equal(readKeys(engine, { ...read, kind: 'get', keys: [Buffer.from('k')], bytesMax: 1 }).rows.length, 0)
 })
 
-t.test('a prewrite that stood still while its key was collected commits onto what it was decided on', async t => {
+t.test('a prewrite that was delayed while its key was collected commits on the state that it checked', async t => {
   // Its Lock record remembers the version below it: the lock kept newer ones away, and the newest below the horizon stays.
   const before = [at(20, put(19, 'kept')), at(10, put(9))]
   const engine = engineWith(before.map(row => ({ cf: Cf.Write, ...row })))

@@ -106,7 +106,7 @@ async function offLoop(engine: RocksEngine): Promise<string> {
   })
 }
 
-t.test('locks that went are not in the way, also after there were too many', async t => {
+t.test('released locks block no read, also after the index has overflowed', async t => {
   const folder = temporaryFolder()
   const engine = openRocksEngine({ path: join(folder.path, 'db') })
   const many = (write: (batch: BatchWriter, key: Uint8Array) => void, perKey: number): void => {

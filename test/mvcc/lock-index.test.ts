@@ -22,7 +22,7 @@ const unlock = (...names: readonly string[]): Uint8Array =>
   names.reduce((writer, name) => writer.del(Cf.Lock, engineKey(name)), new BatchWriter()).finish()
 const [one, two, three] = [tsAt(1), tsAt(2), tsAt(3)]
 
-t.test('the oldest transaction that is open counts, whatever order they come and go in', t => {
+t.test('the oldest open transaction counts, in whatever order transactions start and end', t => {
   const index = new LockIndex()
   index.complete()
   t.equal(index.apply(lock('b', two)), true)
@@ -41,7 +41,7 @@ t.test('the oldest transaction that is open counts, whatever order they come and
   t.end()
 })
 
-t.test('locks that carry no data hold nobody up, and raw writes are none of ours', t => {
+t.test('locks without data do not hold back the resolved timestamp, and raw writes are ignored', t => {
   const index = new LockIndex()
   index.apply(lock('a', one, LockType.Pessimistic))
   index.apply(lock('b', one, LockType.Lock))
@@ -52,7 +52,7 @@ t.test('locks that carry no data hold nobody up, and raw writes are none of ours
   t.end()
 })
 
-t.test('locks that stood before are found while others change: what the log says is newer', t => {
+t.test('the initial lock scan runs beside changes, and the log\'s changes win', t => {
   const index = new LockIndex()
   index.apply(unlock('a'))
   index.apply(lock('b', three))
@@ -68,7 +68,7 @@ t.test('locks that stood before are found while others change: what the log says
   t.end()
 })
 
-t.test('of a large transaction a bounded number of keys is remembered; that it is over the engine says', t => {
+t.test('the index keeps a bounded number of a large transaction\'s keys, and learns of its end from the engine', t => {
   const index = new LockIndex()
   index.complete()
   for (let at = 0; at < 3 * largeLocksMin; at++) index.apply(lock(`k${at}`, one))

@@ -86,7 +86,7 @@ async function withEngine(run: (engine: RocksEngine, again: () => Promise<RocksE
   }
 }
 
-t.test('what is in no cache is cold; a read thread answers for the moment of the call', t => withEngine(async (filled, again) => {
+t.test('an uncached read reports a cache miss, and a read thread reads the state at the time of the call', t => withEngine(async (filled, again) => {
   putAll(filled, 5_000)
   const engine = await again()
   const get = `get ts=30 keys=${bytesText(nameOf(1234))},${bytesText(nameOf(9999))}`
@@ -112,7 +112,7 @@ t.test('a snapshot stays as it was, in all forms', t => withEngine(async engine 
   t.throws(() => snapshot.records, /released/)
 }))
 
-t.test('twenty thousand locks came and went, and a page does not walk them', t => withEngine(async engine => {
+t.test('a page does not iterate over twenty thousand released locks', t => withEngine(async engine => {
   const count = 20_000
   putAll(engine, count)
   each(engine, count, (batch, key, engineKey) => { batch.put(Cf.Lock, engineKey, lockOf(key)) })
@@ -120,7 +120,7 @@ t.test('twenty thousand locks came and went, and a page does not walk them', t =
   for (const direction of ['', ' reverse']) t.match(hot(engine, `scan ts=30 rowsMax=100${direction}`), { rows: { length: 100 } }, direction)
 }))
 
-t.test('a field of deleted rows ends a page, and the next one goes on', t => withEngine(async engine => {
+t.test('a long run of deleted rows ends a page, and the next page continues', t => withEngine(async engine => {
   const count = 90_000
   putAll(engine, count)
   each(engine, count - 1, (batch, _, engineKey) => { batch.del(Cf.Write, versionKey(engineKey, ts(10n))) })
@@ -152,7 +152,7 @@ t.test('one key may have any number of deleted versions', t => withEngine(async 
   for (const read of ['scan', 'scan reverse']) t.match(await allPages(engine, parseRead(read) as ScanRead), { rows: 1 }, read)
 }))
 
-t.test('many keys at once are no work for the event loop', t => withEngine(async engine => {
+t.test('a read of many keys runs off the event loop', t => withEngine(async engine => {
   putAll(engine, 5_000)
   const keys = (count: number): string => `get keys=${Array.from({ length: count }, (_, index) => bytesText(nameOf(index))).join()}`
   t.match(hot(engine, keys(100)), { rows: { length: 100 } })
@@ -160,7 +160,7 @@ t.test('many keys at once are no work for the event loop', t => withEngine(async
   t.match(await later(engine, keys(5_000)), { rows: { length: 5_000 } })
 }))
 
-t.test('damaged records are told, never read', t => withEngine(async engine => {
+t.test('damaged records are reported as errors', t => withEngine(async engine => {
   const records: readonly (readonly [string, Cf, Uint8Array])[] = [
     ['write', Cf.Write, putRecord.subarray(0, 11)], ['write', Cf.Write, emptyBytes], ['write', Cf.Write, Uint8Array.of(...putRecord, 0)],
     ['lock', Cf.Lock, emptyBytes], ['lock', Cf.Lock, lockOf(nameOf(0)).subarray(0, 25)],
@@ -184,7 +184,7 @@ t.test('damaged records are told, never read', t => withEngine(async engine => {
   }
 }))
 
-t.test('bytes that are no request are refused, whatever they say', t => withEngine(engine => {
+t.test('malformed requests are refused', t => withEngine(engine => {
   putAll(engine, 100)
   const read = parseRead(`scan ts=${tsMax} resolved=3,4 committed=5 rowsMax=9`)
   const good = [packedRows(read).request(), packedRows(parseRead(`get keys=${bytesText(nameOf(3))}`)).request()]

@@ -171,7 +171,7 @@ void t.test('random reads of random histories', { timeout: 24 * 3_600_000 }, asy
 /** More keys and locks than the native reader takes in one go. */
 const crowd = 90
 
-void t.test('long scans over the histories of a crowd', { timeout: 24 * 3_600_000 }, async t => {
+void t.test('long scans over the histories of many keys', { timeout: 24 * 3_600_000 }, async t => {
   for (let seed = firstSeed; seed < firstSeed + Math.ceil(histories / 10_000) && t.passing(); seed++) {
     await withEngine(engine => {
       const random = seededRandom(seed)

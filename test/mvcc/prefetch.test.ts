@@ -33,7 +33,7 @@ function factsOf({ writes }: KeyHistory, startTs: bigint): Record<string, bigint
   }
 }
 
-t.test('out of any number of versions, those are fetched that can matter', async t => {
+t.test('only the relevant versions are fetched, out of any number', async t => {
   for (let seed = 1; seed <= 1_000; seed++) {
     const random = seededRandom(seed)
     const histories = randomHistories(random)
@@ -86,7 +86,7 @@ t.test('locks of a range, by transaction, a page at a time', async t => {
   t.equal(keys({ start: first.resume!, maxTs: ts(6n) }), 'c')
 })
 
-t.test('locks in memory stand in the order of keys and are met until they are taken out', async t => {
+t.test('in-memory locks are in key order, and visible until they are removed', async t => {
   const concurrency = new ConcurrencyManager(ts(3n))
   const held = ['b', 'a', 'c'].map(name => {
     const key = Buffer.from(name)

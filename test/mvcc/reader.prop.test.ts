@@ -45,7 +45,7 @@ function modelOf(history: KeyHistory, at: ReadAt): string | undefined {
 
 const outcome = (line: string): string => line.includes('! Locked') ? 'locked' : line.includes('! WriteConflict') ? 'conflict' : line.split(' = ')[1]!
 
-t.test('a get answers what the whole history of the key says', async t => {
+t.test('a get agrees with the full history of its key', async t => {
   for (let seed = 1; seed <= seeds; seed++) {
     const random = seededRandom(seed)
     const histories = randomHistories(random)
@@ -64,7 +64,7 @@ const whole = { rowsMax: Infinity, bytesMax: Infinity, keysMax: Infinity }
 const wholeScan = (read: ScanRead): ScanRead => ({ ...read, ...whole })
 const rowsText = (answer: ReturnType<typeof scanKeys>): string[] => describeAnswer(answer).split('\n').slice(0, answer.rows.length)
 
-t.test('a scan is the gets of its keys, downwards the same turned round, and pages make the whole', async t => {
+t.test('a scan equals the gets of its keys, in both directions and in pages', async t => {
   for (let seed = 1; seed <= seeds; seed++) {
     const random = seededRandom(seed)
     const histories = randomHistories(random)
@@ -98,7 +98,7 @@ function pagesOf(engine: MemEngine, read: ScanRead): string {
   }
 }
 
-t.test('a sample is every so manieth visible row', async t => {
+t.test('a sample is every nth visible row', async t => {
   const keys = Array.from({ length: 10 }, (_, at) => Buffer.from(`k${at}`))
   const write = newWrite(WriteType.Put, ts(1n), Buffer.from('v'), unknownChange, 0n)
   const engine = engineWith(recordsOf(keys.map(key => ({ key, lock: undefined, writes: [{ commitTs: ts(2n), write }], longValues: [] }))))
@@ -108,7 +108,7 @@ t.test('a sample is every so manieth visible row', async t => {
   t.equal(sample('scan sampleStep=1 rowsMax=2'), 'k0 k1')
 })
 
-t.test('a read comes back from its text', async t => {
+t.test('a read round-trips through its text form', async t => {
   for (let seed = 1; seed <= 500; seed++) {
     const random = seededRandom(seed)
     const histories = randomHistories(random)

@@ -109,7 +109,7 @@ t.test('without PD a call ends at its deadline', async t => {
   t.ok(world.nowMs - at >= 15_000 && world.nowMs - at < 17_000, `${world.nowMs - at} ms`)
 })
 
-t.test('tso: calls of a turn are one request, answers are consecutive and in order', async t => {
+t.test('tso: the calls of one event-loop iteration share a request, and get consecutive timestamps in order', async t => {
   const { group, world, client, counts } = setup(3, 1)
   group.startAll()
   await run(world, client.tso(1))
@@ -126,7 +126,7 @@ t.test('tso: calls of a turn are one request, answers are consecutive and in ord
   t.ok(error instanceof PdRefusedError)
 })
 
-t.test('leaders die; the client follows, timestamps grow, and who listens hears of each new leader', async t => {
+t.test('when leaders die, the client follows, timestamps grow, and listeners are notified of each new leader', async t => {
   const { group, world, client, found } = setup(4, 3, ['pd-1:2379', 'pd-2:2379', 'pd-3:2379'])
   group.startAll()
   let greatest = 0n as Ts
@@ -151,7 +151,7 @@ t.test('leaders die; the client follows, timestamps grow, and who listens hears 
   t.same(world.errors, [])
 })
 
-t.test('a leader that is cut off from the others, but not from the client, is left', async t => {
+t.test('the client abandons a leader that is cut off from the other members', async t => {
   const { group, world, client } = setup(5, 3)
   group.startAll()
   await run(world, client.tso(1))

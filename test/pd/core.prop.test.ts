@@ -32,7 +32,7 @@ const anyCommand: fc.Arbitrary<PdCommand> = fc.oneof(
     memberId: fc.integer({ min: 1, max: 5 }), clientUrls: fc.array(fc.string()), peerUrls: fc.array(fc.string()) }) }),
 )
 
-t.test('a command comes back as it was; a state from a snapshot goes on like one that was replayed', async t => {
+t.test('commands round-trip, and a state from a snapshot behaves like a replayed one', async t => {
   fc.assert(fc.property(fc.array(anyCommand, { maxLength: 40 }), fc.nat(40), (commands, cut) => {
     const replayed = new ClusterState()
     let restored = new ClusterState()
@@ -51,7 +51,7 @@ t.test('a command comes back as it was; a state from a snapshot goes on like one
   t.pass('500 histories')
 })
 
-t.test('bytes that no encoder wrote are corruption, never a state', async t => {
+t.test('malformed bytes are reported as corruption', async t => {
   const good = new ClusterState()
   for (const command of [{ kind: 'allocIds', count: 9 },
     { kind: 'putStore', store: store(3) }] as const) good.apply(command)

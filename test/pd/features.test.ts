@@ -60,7 +60,7 @@ function begin(seed: number, members: number, its: (at: number) => bigint): { gr
   return { world, group, stores: new Stores(group) }
 }
 
-t.test('a feature is on once every store knows it, stays on, and keeps out whoever does not', async t => {
+t.test('a feature is enabled once every store supports it, stays enabled, and excludes stores that lack it', async t => {
   const { world, group, stores } = begin(1, 3, () => next)
   const first = stores.bootstrap(next)
   const second = stores.joins(ownFeatures)
@@ -79,7 +79,7 @@ t.test('a feature is on once every store knows it, stays on, and keeps out whoev
   t.same(world.errors, [])
 })
 
-t.test('silence of a store is no answer, until it is buried', async t => {
+t.test('a silent store blocks a new feature until it is a tombstone', async t => {
   const { group, stores } = begin(2, 1, () => next)
   const first = stores.bootstrap(0n)
   const second = stores.joins(0n)
@@ -116,7 +116,7 @@ t.test('a member that is older than what PD uses stops, and says what to do', as
   t.match(world.errors.join('\n'), /PD uses the feature number 40: the other nodes of this cluster run a newer version/)
 })
 
-t.test('wishes of a later version are refused, not guessed at', async t => {
+t.test('operators of a later version are refused', async t => {
   const { world, group, stores } = begin(5, 1, () => ownFeatures)
   const first = stores.bootstrap(ownFeatures)
   const put = { store: store(first, { state: 'other' }), force: true, incarnation: 0, previous: [] }

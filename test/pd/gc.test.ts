@@ -12,7 +12,7 @@ const at = (ms: number): Ts => composeTs(ms, 0)
 const barrier = (owner: string, ms: number, untilMs = 10_000): Parameters<GcState['setBarrier']>[0] =>
   ({ owner, ts: at(ms), untilMs, reason: 'a test' })
 
-t.test('the safe point goes to where it is wanted, up to the lowest barrier, and never back', async t => {
+t.test('the safe point advances to its target, up to the lowest barrier, and never goes back', async t => {
   const gc = new GcState()
   gc.setBarrier(barrier('backup', 500), 1_000)
   gc.setBarrier(barrier('watch', 300), 1_000)
@@ -46,7 +46,7 @@ t.test('barriers that cannot be kept, or would keep everything, are refused', as
   t.equal(refusal('x', 700), 'set')
 })
 
-t.test('while a collector lives that is none of ours, ours stands down', async t => {
+t.test('PD\'s collector pauses while an external collector is active', async t => {
   const gc = new GcState()
   gc.raise(at(600), 1_000, 0)
   t.ok(gc.setBarrier(barrier(foreignCollector, 100, 5_000), 1_000).ok, 'one that keeps more is told where it begins')
@@ -66,7 +66,7 @@ t.test('while a collector lives that is none of ours, ours stands down', async t
   t.equal(gc.safePoint, at(9_000), 'it was not heard of for long')
 })
 
-t.test('all of it is in the state of PD, and a state without any is as it was', async t => {
+t.test('GC state is part of PD\'s state, whose encoding is unchanged without it', async t => {
   const state = new ClusterState()
   const before = state.encode()
   state.apply({ kind: 'gcBarrier', nowMs: 1_000, barrier: barrier('backup', 500) })
@@ -102,7 +102,7 @@ const raised = (group: Group, safePoint: Ts): GcStatus => {
   return status!
 }
 
-t.test('no leader forgets a barrier: not the next one, and not one that wakes and goes on with what it was about to do', async t => {
+t.test('barriers survive a leader change, and a paused leader that resumes', async t => {
   const group = begin(3, 3)
   const { world } = group
   const { now } = mustOk(group, 'GetGcStatus', {})

@@ -51,7 +51,7 @@ class Cluster {
   }
 }
 
-t.test('all is well, then two of three replicas, then one that lags', async t => {
+t.test('a healthy region, then one with two of three replicas, then one with a lagging replica', async t => {
   const cluster = new Cluster()
   t.same(cluster.health.kinds, [])
   t.match(cluster.health.full, { regions: 1, withoutLeader: 0, withMissingReplicas: 0, holes: 0, problemCount: 0 })
@@ -64,7 +64,7 @@ t.test('all is well, then two of three replicas, then one that lags', async t =>
   t.same(cluster.health.kinds, ['region-down-replicas'])
 })
 
-t.test('a leader whose store is silent, or that does not report, leads no longer; its age is told', async t => {
+t.test('a leader that is silent, or whose store is silent, does not count, and its age is reported', async t => {
   const cluster = new Cluster()
   const [a, b, c] = cluster.stores
   t.match(mustOk(cluster.group, 'GetRegion', { key: utf8('k') }), { route: { leader: cluster.peers[0] }, heardStoreId: a })
@@ -83,7 +83,7 @@ t.test('a leader whose store is silent, or that does not report, leads no longer
   t.same(mustOk(cluster.group, 'ScanRegions', { start: utf8(''), end: utf8(''), limit: 9 }).routes[0]?.leader, undefined)
 })
 
-t.test('a leader on a buried store is none', async t => {
+t.test('a leader on a tombstone store does not count', async t => {
   const cluster = new Cluster()
   const [a] = cluster.stores
   mustOk(cluster.group, 'PutStore', { store: store(a, { state: 'offline' }), force: false, incarnation: 0, previous: [] })

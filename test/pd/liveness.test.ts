@@ -4,7 +4,7 @@ import { storeId } from '../../src/common/ids.js'
 import { StoreLiveness } from '../../src/pd/core/store-liveness.js'
 import type { StoreStats } from '../../src/wire/messages.js'
 
-t.test('a beat that was long on its way says nothing of the store\'s clock; three that agree do', t => {
+t.test('one delayed heartbeat does not indicate clock skew; three that agree do', t => {
   const liveness = new StoreLiveness({ storeDisconnectMs: 20_000, maxStoreDownMs: 1_800_000 }, 0)
   const id = storeId(1)
   const beat = (clockMs: number, delayMs: number): number => {

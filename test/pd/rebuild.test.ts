@@ -20,7 +20,7 @@ const voters = [peer(11, 1), peer(12, 2), peer(13, 3)]
 const left = region({ id: 2, end: 'm', version: 2, confVer: 5, peers: voters })
 const right = region({ id: 20, start: 'm', version: 2, confVer: 5, peers: [peer(21, 1), peer(22, 2), peer(23, 3)] })
 
-t.test('all stores there and of one mind: nothing is doubtful, ids and timestamps go on above all', async t => {
+t.test('with all stores present and consistent, there are no warnings, and ids and timestamps continue above theirs', async t => {
   const { parts, doubts, regionCount } = rebuild(survey(1, [left, right]), survey(2, [left, right], { idMax: 77 }),
     survey(3, [right, left], { timestampMs: nowMs + 3_600_000, features: 6n }))
   t.same(doubts, [])
@@ -46,7 +46,7 @@ t.test('a replica that lags behind is no contradiction', async t => {
   t.same(rebuild(survey(1, [left, right]), survey(2, [whole]), survey(3, [left, right])).doubts, [])
 })
 
-t.test('what is missing or contradictory is said', async t => {
+t.test('missing and contradictory data is reported', async t => {
   const known = [store(1), store(2), store(3, { state: 'offline' }), store(4)]
   const missing = rebuild(survey(1, [left, right], { knownStores: known }))
   t.same(missing.doubts, [

@@ -163,7 +163,7 @@ t.test('leaderships that follow one another do not add up their leads over the w
   t.ok(bound - now.wallMs <= 2 * config.saveIntervalMs, `${bound - now.wallMs} ms ahead`)
 })
 
-t.test('a new leader believes the bound, the time since it heard the old one, and a second; then its own count of time', async t => {
+t.test('a new leader trusts the bound, plus the time since the old leader\'s last message, plus a second; then its own clock', async t => {
   const bound = 10_000_000
   for (const aheadMs of [500, 5_900, 6_100, 3_600_000]) {
     const oracle = new TsoOracle(config)

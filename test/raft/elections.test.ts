@@ -175,7 +175,7 @@ t.test('a split pre-vote is solved by the next round', async t => {
   t.equal(network.node(2).term, 3)
 })
 
-t.test('a candidate that hears the leader concedes and takes its log', async t => {
+t.test('a candidate that receives a message from the leader steps down and takes its log', async t => {
   const network = TestNetwork.of(3)
   network.isolate(1)
   network.campaign(1)
@@ -230,7 +230,7 @@ t.test('messages of an old term are not stepped', async t => {
   t.equal(node.lead, 0)
 })
 
-t.test('a candidate that hears a heartbeat or an append of its term follows its sender', async t => {
+t.test('a candidate that receives a heartbeat or an append of its term follows its sender', async t => {
   for (const kind of [type.Heartbeat, type.Append]) {
     const network = TestNetwork.of(3)
     network.isolate(3)
@@ -247,7 +247,7 @@ t.test('a candidate that hears a heartbeat or an append of its term follows its 
   }
 })
 
-t.test('everybody steps down for a newer term, and only appends, heartbeats and snapshots name the leader', async t => {
+t.test('every role steps down for a newer term, and only appends, heartbeats and snapshots name the leader', async t => {
   for (const role of ['follower', 'preCandidate', 'candidate', 'leader']) {
     const kinds = [[type.Vote, 0], [type.Append, 2], [type.Heartbeat, 2], [type.VoteResponse, 0]] as const
     for (const [kind, lead] of kinds) {
@@ -261,7 +261,7 @@ t.test('everybody steps down for a newer term, and only appends, heartbeats and 
   }
 })
 
-t.test('checkQuorum: a leader that hears a majority goes on', async t => {
+t.test('checkQuorum: a leader with an active majority stays', async t => {
   const node = new TestNode(1, { checkQuorum: true }).makeLeader()
   for (let i = 0; i < 11; i++) {
     node.step({ type: type.HeartbeatResponse, from: 2, term: node.term })
@@ -270,7 +270,7 @@ t.test('checkQuorum: a leader that hears a majority goes on', async t => {
   t.equal(node.role, 'leader')
 })
 
-t.test('checkQuorum: a leader that hears no majority for a timeout steps down and drops its reads', async t => {
+t.test('checkQuorum: a leader without an active majority for a timeout steps down and drops its reads', async t => {
   const node = new TestNode(1, { checkQuorum: true }).makeLeader()
   node.step({ type: type.ReadIndex, context: Buffer.from('r') })
   t.equal(node.raft.pendingReads.length, 1)
@@ -279,7 +279,7 @@ t.test('checkQuorum: a leader that hears no majority for a timeout steps down an
   t.equal(node.raft.pendingReads.length + node.raft.readOnly.waiting, 0)
 })
 
-t.test('checkQuorum: a follower that hears its leader ignores candidates; after the timeout it votes', async t => {
+t.test('checkQuorum: a follower with an active leader ignores candidates; after the timeout it votes', async t => {
   const network = TestNetwork.of(3, { checkQuorum: true })
   const [a, b, c] = [1, 2, 3].map(id => network.node(id)) as [TestNode, TestNode, TestNode]
   b.raft.randomizedElectionTicks = 11
@@ -295,7 +295,7 @@ t.test('checkQuorum: a follower that hears its leader ignores candidates; after 
   t.equal(c.role, 'leader')
 })
 
-t.test('checkQuorum: an election without an earlier leader needs no patience', async t => {
+t.test('checkQuorum: an election without an earlier leader does not wait for a timeout', async t => {
   const network = TestNetwork.of(3, { checkQuorum: true })
   network.campaign(1)
   t.equal(network.node(1).role, 'leader')
@@ -432,7 +432,7 @@ for (const version of ['ConfChange', 'ConfChangeV2'] as const) {
   })
 }
 
-t.test('promotable: a voter of its own configuration, and nobody else', async t => {
+t.test('promotable: only a voter of its own configuration', async t => {
   const cases: [number[], number[], boolean][] =
     [[[1], [], true], [[1, 2, 3], [], true], [[], [], false], [[2, 3], [], false], [[2], [1], false]]
   for (const [voters, learners, promotable] of cases) {
@@ -440,7 +440,7 @@ t.test('promotable: a voter of its own configuration, and nobody else', async t 
   }
 })
 
-t.test('strict guard: votes are refused for leaseTicks after the leader spoke, not for the whole timeout', async t => {
+t.test('strict guard: votes are refused for leaseTicks after the leader\'s last message, not for the whole timeout', async t => {
   const seen: RaftTrace[] = []
   const node = new TestNode(1, { electionTicks: 15, leaseTicks: 7, trace: event => seen.push(event) })
   node.step({ type: type.Heartbeat, from: 2, term: 1 })
@@ -516,7 +516,7 @@ t.test('votes of the same term are not guarded, they are simply taken', async t 
   t.equal(node.take()[0]!.reject, true)
 })
 
-t.test('a follower that knows the leader of its term votes for nobody else, though it has not voted', async t => {
+t.test('a follower that knows the leader of its term grants no vote, although it has not voted', async t => {
   const node = new TestNode(1)
   node.step({ type: type.Heartbeat, from: 2, term: 1 })
   node.take()
@@ -571,7 +571,7 @@ t.test('strict guard: five voters, a lease and an election that began before it'
   t.equal(network.node(4).role, 'leader')
 })
 
-t.test('strict guard: who has voted says so again, to the same candidate only', async t => {
+t.test('strict guard: a node repeats its vote, to the same candidate only', async t => {
   const voter = new TestNode(1, { electionTicks: 15, leaseTicks: 7, guardVotesAtStart: true, hard: { term: 2, vote: 3 } })
   voter.step({ type: type.Vote, from: 3, term: 2, logTerm: 1, index: 1 })
   t.same(voter.take().map(one => [one.type, one.to, one.reject]), [[type.VoteResponse, 3, false]], 'it is a promise of before')

@@ -93,7 +93,7 @@ t.test('to a follower that needs a snapshot first', async t => {
   t.equal(state(network), leads(3))
 })
 
-t.test('to itself, to a stranger: nothing happens', async t => {
+t.test('to itself or to a non-member: nothing happens', async t => {
   for (const to of [1, 4]) {
     const network = led()
     transfer(network, to)
@@ -263,7 +263,7 @@ t.test('TimeoutNow means nothing to a candidate', async t => {
   t.same([node.role, node.term, node.take()], ['candidate', term, []])
 })
 
-t.test('a snapshot on its way to a stranger is not made up', async t => {
+t.test('no snapshot is created for a non-member', async t => {
   const snapshot = snapshotAt(5, 1, confState([1, 2]))
   const node = new TestNode(1, { snapshot, voters: [1, 2], applied: 5, hard: { term: 1, commit: 5 } })
   node.makeLeader()

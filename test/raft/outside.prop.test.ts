@@ -36,7 +36,7 @@ const steps = fc.array(fc.oneof(
   { weight: 1, arbitrary: fc.constantFrom('campaign' as const, 'propose' as const, 'read' as const, 'restart' as const).map(kind => ({ kind })) },
 ), { maxLength: 40 })
 
-t.test('no message from outside ends a node, or leaves what it cannot start from', async t => {
+t.test('no incoming message crashes a node, or leaves a state that it cannot restart from', async t => {
   const seen = { refused: 0, taken: 0 }
   fc.assert(fc.property(steps, fc.boolean(), (all, isVoter) => {
     const conf = isVoter ? { voters: [1, 2, 3] } : { voters: [2, 3], learners: [1] }

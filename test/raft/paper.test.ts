@@ -107,7 +107,7 @@ t.test('§5.2 a follower votes for at most one candidate in a term, first come f
   }
 })
 
-t.test('§5.2 a candidate that hears a leader of its term or a later one becomes its follower', async t => {
+t.test('§5.2 a candidate that receives from a leader of its term or a later one becomes its follower', async t => {
   for (const term of [1, 2]) {
     const node = inRole('candidate')
     node.step({ type: type.Append, from: 2, term })
@@ -163,7 +163,7 @@ t.test('§5.3 a leader appends a proposal and sends it to all in parallel', asyn
   }
 })
 
-t.test('§5.3 an entry is committed when a majority has it, and the leader tells its followers', async t => {
+t.test('§5.3 an entry is committed when a majority has it, and the leader notifies its followers', async t => {
   const node = settledLeader()
   node.propose()
   for (const one of node.take()) node.step({ type: type.AppendResponse, from: one.to, term: 1, index: 2 })

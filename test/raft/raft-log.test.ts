@@ -159,7 +159,7 @@ t.test('applying pauses at the limit, or when the limit cut the batch short', as
   }
 })
 
-t.test('appliedTo gives room back; it stays within (applied, committed)', async t => {
+t.test('appliedTo releases budget, and stays within (applied, committed)', async t => {
   for (const [index, bytes, paused] of [[4, 4, true], [4, 5, true], [4, 6, false], [5, 10, false]] as const) {
     const log = logOf([1], [1, 1], [3, 1], 100)
     log.commitTo(5)
@@ -191,7 +191,7 @@ t.test('stableTo: only with the term that is there, and with a snapshot only abo
   }
 })
 
-t.test('compaction is told from a place beyond', async t => {
+t.test('a compacted index is distinguished from an unavailable one', async t => {
   const storage = new MemoryStorage()
   storage.append(entriesFrom(1, ...Array<number>(1000).fill(1)))
   for (const [index, left] of [[300, 700], [500, 500], [800, 200], [900, 100]] as const) {
@@ -328,7 +328,7 @@ t.test('unstable: ranges that were handed out do not change under the reader', a
   t.same(handed.map(one => one.term), [1, 1, 1])
 })
 
-t.test('unstable: a snapshot takes the place of all, and goes when it is stable', async t => {
+t.test('unstable: a snapshot replaces all entries, and is dropped when it is stable', async t => {
   const unstable = tail(5, 1)
   unstable.acceptInProgress()
   unstable.restore(snapshotAt(6, 2, conf))

@@ -60,7 +60,7 @@ function lead(options: NodeOptions = {}): Driven {
   return driven
 }
 
-t.test('messages that are only ours are refused from others, answers of strangers too', async t => {
+t.test('local messages from other nodes are refused, and so are responses from non-members', async t => {
   const { node } = drive({ voters: [1, 2] })
   for (const [name, number] of Object.entries(type)) {
     const local = ['Hup', 'Beat', 'Unreachable', 'SnapshotStatus', 'CheckQuorum', 'StorageAppend',
@@ -75,7 +75,7 @@ t.test('messages that are only ours are refused from others, answers of stranger
   t.equal(node.step(message({ type: type.StorageAppendResponse, from: localAppendThread, to: 1 })), 'ok')
 })
 
-t.test('proposals and configuration changes are committed, applied and told', async t => {
+t.test('proposals and configuration changes are committed, applied and reported', async t => {
   const joint = (transition: ConfChangeTransition, ...changes: ConfChangeSingle[]): ConfChangeV2 =>
     ({ changes, transition, context: emptyBytes })
   const voter: ConfChangeSingle = { type: 'addNode', nodeId: asNode(2) }
@@ -112,7 +112,7 @@ t.test('an implicit joint change is left by the leader itself, once it is applie
   t.same([last.type, last.data.length], [EntryType.ConfChangeV2, 0])
 })
 
-t.test('an explicit joint change stays until it is told to leave', async t => {
+t.test('an explicit joint change stays until leaving it is proposed', async t => {
   const driven = lead()
   const changes = [{ type: 'addLearner', nodeId: asNode(2) }] as const
   driven.node.proposeConfChange({ changes, transition: 'explicit', context: emptyBytes })
@@ -216,7 +216,7 @@ t.test('restart from a snapshot: the entries after it', async t => {
   t.same(driven.node.ready().committedEntries.map(one => one.index), [3])
 })
 
-t.test('ready must be followed by advance, and mustSync tells commit moves from the rest', async t => {
+t.test('ready must be followed by advance, and mustSync is false if only the commit index moved', async t => {
   const driven = drive()
   driven.node.campaign()
   const ready = driven.node.ready()
@@ -308,7 +308,7 @@ t.test('a malformed change that reaches the leader is refused', async t => {
   t.equal(node.step({ type: type.Propose, entries }), 'refused')
 })
 
-t.test('a wrong configuration is told at the start', async t => {
+t.test('an invalid configuration is rejected at the start', async t => {
   for (const wrong of [{ electionTicks: 1 }, { heartbeatTicks: 0 }, { maxInflightMessages: 0 },
     { maxInflightBytes: 1, maxSizePerMessage: 2 }, { leaseTicks: 11 }, { leaseTicks: 0 }]) {
     t.throws(() => new TestNode(1, wrong), { name: 'AssertionError' }, JSON.stringify(wrong))

@@ -41,7 +41,7 @@ for (const file of files) {
   })
 }
 
-t.test('our own stories are there, one for each subject', async t => {
+t.test('karst\'s own scenarios exist, one for each subject', async t => {
   const names = ownFiles.map(file => basename(file, '.txt'))
   for (const subject of ['election', 'prevote', 'replication_conflict', 'snapshot', 'joint_change', 'read_index',
     'leader_transfer', 'vote_guard', 'async_storage', 'restart']) t.ok(names.includes(subject), subject)

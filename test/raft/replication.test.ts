@@ -78,7 +78,7 @@ t.test('late messages of a deposed leader do no harm', async t => {
   for (const node of network.nodes.values()) t.equal(node.describeLog(), '1/1, 2/2, 3/3, 4/3 x commit=4')
 })
 
-t.test('proposals need a majority that lives', async t => {
+t.test('proposals need a live majority', async t => {
   const cases = [[3, [], 2], [3, [3], 2], [3, [2, 3], 0], [4, [3, 4], 0], [5, [4, 5], 2]] as const
   for (const [size, dead, committed] of cases) {
     const network = TestNetwork.of(size)
@@ -89,7 +89,7 @@ t.test('proposals need a majority that lives', async t => {
   }
 })
 
-t.test('a follower forwards proposals to its leader, or drops them when told to', async t => {
+t.test('a follower forwards proposals to its leader, or drops them if so configured', async t => {
   const network = led(3)
   network.propose(2, 'by proxy')
   for (const node of network.nodes.values()) t.equal(node.describeLog(), '1/1, 2/1 by proxy commit=2')
@@ -173,7 +173,7 @@ t.test('heartbeats carry the commit index as far as the follower is known to hol
   t.same(node.take().map(one => [one.to, one.type, one.commit]), [[2, type.Heartbeat, 2], [3, type.Heartbeat, 3]])
 })
 
-t.test('only a leader beats', async t => {
+t.test('only a leader sends heartbeats', async t => {
   for (const [role, count] of [['follower', 0], ['candidate', 0], ['leader', 2]] as const) {
     const node = new TestNode(1, { log: [1], hard: { term: 1 } })
     if (role !== 'follower') node.raft.becomeCandidate()

@@ -78,7 +78,7 @@ t.test('an append response that does not connect to the log keeps the waiting', 
   t.same([node.progress(2).state, node.progress(2).match], ['snapshot', 5])
 })
 
-t.test('no snapshot to a node that was not heard lately', async t => {
+t.test('no snapshot is sent to a node that was not recently active', async t => {
   const node = leaderAt11()
   node.progress(2).next = node.raft.log.firstIndex() - 1
   node.progress(2).recentActive = false

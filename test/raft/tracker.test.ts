@@ -157,7 +157,7 @@ t.test('a commit index is worth sending once, as far as entries are under way', 
   t.notOk(one.canBumpCommit(9), 'all that is under way may already be committed there')
 })
 
-t.test('the quorum is active when enough voters were heard; learners do not matter', async t => {
+t.test('the quorum is active when enough voters were recently active; learners do not matter', async t => {
   const tracker = new ProgressTracker(limits)
   const restored = restoreMembership(confState([1, 2, 3], [4]), 1, limits)
   if (!restored.ok) throw new Error(restored.error)

@@ -107,7 +107,7 @@ t.test('any bytes may be a boundary: the first key behind it is found', async t 
   t.pass()
 })
 
-t.test('regions meet where a key can be', async t => {
+t.test('region boundaries are valid keys', async t => {
   const at = (wire: number[]): string | undefined => validateBoundary(encodeBytes(Uint8Array.from(wire)))
   for (const good of [[0x72, 0, 0, 0], [0x72, 255, 255, 255], [0x78, 0, 0, 1, 9], [0x72, 0, 0, 0, ...new Array<number>(8192).fill(255)]]) {
     t.equal(at(good), undefined)

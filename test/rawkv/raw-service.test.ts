@@ -137,7 +137,7 @@ t.test('delete range is clipped to the region', async t => {
   t.match(await call('RawDeleteRange', { context: contextOf(1), start: k('c'), end: k('b') }), { ok: true })
 })
 
-t.test('what is wrong, late or too much is refused before the store sees it', async t => {
+t.test('invalid, late and oversized requests are refused before the store sees them', async t => {
   const { call, env, store } = setUp()
   const context = contextOf(1)
   const big = new Uint8Array(9 << 20)
@@ -168,7 +168,7 @@ t.test('an answer of many large values names its limit', async t => {
   t.match(await call('RawBatchGet', { context, keys: packed([k('a'), k('b')]), prefixWelcome: false }), { ok: true })
 })
 
-t.test('what is in no cache is read elsewhere, as of the view, and costs the answer nothing', async t => {
+t.test('an uncached read runs on a read thread, on the same view, and returns the same result', async t => {
   const { call, put, rows, store } = setUp()
   const context = contextOf(1)
   for (const key of ['a', 'b', 'c']) await put(key, key.toUpperCase(), key === 'c' ? 1 : 0)
@@ -196,7 +196,7 @@ t.test('what is in no cache is read elsewhere, as of the view, and costs the ans
   t.equal(await rows('a', 'z', { region: 2 }), 'RegionNotFound')
 })
 
-t.test('too many reads under way are told so; damage is told to the store and costs an answer', async t => {
+t.test('too many concurrent reads get a busy error; damage is reported to the store and fails the request', async t => {
   const { call, put, rows, store } = setUp()
   const context = contextOf(1)
   await put('a', 'A')
@@ -219,7 +219,7 @@ t.test('too many reads under way are told so; damage is told to the store and co
   t.equal(store.readFailures.length, 8)
 })
 
-t.test('an answer is a prefix where that is welcome, and a scan ends with a turn of work', async t => {
+t.test('a partial response is returned where it is allowed, and a scan page ends with its work budget', async t => {
   const { call, rows, store, put } = setUp()
   const context = contextOf(1)
   for (const key of ['a', 'b', 'c']) {

@@ -188,7 +188,7 @@ t.test('wrong requests to a store are answered with typed errors', async t => {
   t.match(answer, { answered: true, result: { ok: false, error: { kind: 'NotLeader' } } })
 })
 
-t.test('five stores and three members of PD; the leader of PD goes', async t => {
+t.test('five stores and three PD members; the PD leader stops', async t => {
   const cluster = await start(t, { stores: 5, pd: 3 })
   const client = cluster.client()
   await client.raw.put('a', '1')
@@ -217,7 +217,7 @@ t.test('a disk that is nearly full: writes are refused, reads and deletes go on'
   t.equal(await isReady(), 503)
 })
 
-t.test('a stop waits until somebody else leads', async t => {
+t.test('a stop waits for the leader transfers', async t => {
   const events: string[] = []
   const cluster = await start(t, {
     log: (node, _level, event, fields) => { events.push(`${node} ${event} ${fields?.['role'] ?? ''}`.trim()) },

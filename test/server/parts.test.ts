@@ -103,7 +103,7 @@ t.test('what was opened is closed in the opposite order, once, also behind a fai
   t.strictSame(order, [3, 1])
 })
 
-t.test('ports: those that are wished for if they are free, and no two alike', async t => {
+t.test('preferred ports are used if they are free, and no port is returned twice', async t => {
   const [wished = 0] = await loopbackPorts([0])
   t.strictSame(await loopbackPorts([wished]), [wished])
   const many = await loopbackPorts(Array.from({ length: 40 }, () => wished))
@@ -111,7 +111,7 @@ t.test('ports: those that are wished for if they are free, and no two alike', as
   t.equal(many.filter(port => port === wished).length, 1)
 })
 
-t.test('ports on which nobody listens yet are not given to another process, nor twice to this one', async t => {
+t.test('reserved ports are not given to another process, nor twice to this one', async t => {
   const some = (): Promise<number[]> => loopbackPorts(new Array<number>(200).fill(0))
   const own = [...await some(), ...await some()]
   const program = `import { loopbackPorts } from '${new URL('../../src/server/network/loopback-ports.js', import.meta.url).href}'

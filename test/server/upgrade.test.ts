@@ -26,7 +26,7 @@ async function until(what: string, condition: () => boolean): Promise<void> {
   }
 }
 
-t.test('one store lacks a feature: nobody uses it until that store is upgraded, and the old version is refused from then on', async t => {
+t.test('a feature stays off until the last store is upgraded, and the old version is then refused', async t => {
   const folder = mkdtempSync(join(tmpdir(), 'karst-upgrade-'))
   t.teardown(() => { rmSync(folder, { recursive: true, force: true }) })
   const file = join(folder, 'secret')

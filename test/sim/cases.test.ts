@@ -8,7 +8,7 @@ import { Sequence } from '../../src/verify/cases/rounds.js'
 import { scripts } from '../../src/verify/cases/scripts.js'
 import { caseNames } from '../../src/verify/cases/table.js'
 
-t.test('the stories pass, and a seed is the same story again', async t => {
+t.test('the cases pass, and a seed replays exactly', async t => {
   t.equal(caseNames.length, 33)
   for (const name of caseNames.filter(one => one in scripts)) t.equal((await simulateCase(name, 1)).failure, undefined, name)
   t.same(await simulateCase('ConfChangeRemoveLeader', 2), await simulateCase('ConfChangeRemoveLeader', 2))

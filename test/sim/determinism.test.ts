@@ -9,7 +9,7 @@ for (const [level, seeds] of [['raft', rounds(3, 8)], ['cluster', rounds(2, 3)]]
   const hashes = new Map<number, string>()
   // `npm run check` compares whole runs at both levels.
   const untilMs = isLong || level === 'raft' ? undefined : 4_000
-  t.test(`${level} level: the same seed is the same story to the last byte`, async t => {
+  t.test(`${level} level: the same seed gives the same trace, byte for byte`, async t => {
     for (let seed = 2; seed <= seeds; seed++) {
       const { outcome, otherHash } = await runTwice(level, { seed, untilMs, print: undefined })
       hashes.set(seed, outcome.hash)
@@ -17,7 +17,7 @@ for (const [level, seeds] of [['raft', rounds(3, 8)], ['cluster', rounds(2, 3)]]
     }
   })
 
-  t.test(`${level} level: another seed is another story; reading along changes nothing`, async t => {
+  t.test(`${level} level: another seed gives another trace; logging changes nothing`, async t => {
     let lines = 0
     const { outcome, otherHash } = await runTwice(level, { seed: 1, untilMs, print: () => { lines++ } })
     t.equal(new Set([outcome.hash, ...hashes.values()]).size, seeds)

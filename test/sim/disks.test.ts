@@ -24,7 +24,7 @@ function rottenRow(): { readonly inner: MemEngine; readonly rot: Rot; readonly e
   return { inner, rot, engine: rottenEngine(inner, rot, () => false), run: () => { for (const one of runs.splice(0)) one() } }
 }
 
-t.test('nobody reads a damaged row, whichever way he asks; the rows around it can be read', t => {
+t.test('no kind of read returns a damaged row, and the rows around it stay readable', t => {
   const { inner, engine, run } = rottenRow()
   inner.write(new BatchWriter().put(Cf.Default, utf8('a'), utf8('0')).put(Cf.Default, utf8('c'), utf8('2')).finish())
   const damaged = { name: 'StorageError', code: 'corruption' }
@@ -48,7 +48,7 @@ t.test('nobody reads a damaged row, whichever way he asks; the rows around it ca
   t.end()
 })
 
-t.test('a damaged file is told of once a life; what is written anew lies elsewhere', t => {
+t.test('a damaged file is reported once per incarnation; new writes go to other files', t => {
   const { inner, rot, engine } = rottenRow()
   t.throws(() => engine.get(Cf.Default, utf8('b')))
   t.match(engine.damages(), [{ cf: Cf.Default, smallest: utf8('b'), largest: utf8('b') }])
@@ -63,7 +63,7 @@ t.test('a damaged file is told of once a life; what is written anew lies elsewhe
   t.end()
 })
 
-t.test('files are dropped when nobody has rows in them, and not before', t => {
+t.test('files are dropped only when no region has rows in them', t => {
   const { inner, rot, engine } = rottenRow()
   t.throws(() => { engine.dropFiles(Cf.Default, utf8('b'), utf8('b')) }, OracleFailure)
   inner.write(new BatchWriter().del(Cf.Default, utf8('b')).finish())

@@ -139,7 +139,7 @@ t.test('votes and leaders', async t => {
   t.equal(safety.onSent('b', region, beat(2, 5), b.log), 5)
   t.equal(safety.onSent('b', region, beat(2, 5), b.log), undefined, 'known')
   breaks(t, 'at most one leader per term', () => { safety.onSent('a', region, beat(3, 5), a.log) })
-  await t.test('nobody votes for an older log', async t => {
+  await t.test('no node votes for an older log', async t => {
     const [voter] = nodes()
     voter.entries(1, [1, 2, 2], 'x')
     const ask = (index: number, logTerm: number, inTerm: number): void => {
@@ -184,7 +184,7 @@ t.test('leases', async t => {
   const vote = (inTerm: number): Parameters<LeaseWatch['onSent']>[2] =>
     message({ type: MessageType.VoteResponse, from: 2, to: 3, term: inTerm })
   const rule = 'nobody votes while a leader may read by its answer'
-  await t.test('who has answered a leader votes for nobody for a while', async t => {
+  await t.test('a node that has acknowledged a leader grants no vote for a while', async t => {
     const leases = watch()
     leases.onSent('b', region, answer, 1_000)
     breaks(t, rule, () => { leases.onSent('b', region, vote(5), 1_499) })
@@ -195,7 +195,7 @@ t.test('leases', async t => {
     leases.onSent('b', regionId(2), vote(5), 1_100)
     t.pass('later, for a term of before, with a no, or elsewhere it may')
   })
-  await t.test('whom the leader chose is voted for', async t => {
+  await t.test('the target of a leader transfer gets votes', async t => {
     const leases = watch()
     leases.onSent('b', region, answer, 1_000)
     const asked = message({ type: MessageType.Vote, from: 3, to: 2, term: 5, context: campaignTransferContext })
@@ -203,7 +203,7 @@ t.test('leases', async t => {
     leases.onSent('b', region, vote(5), 1_101)
     breaks(t, rule, () => { leases.onSent('b', region, vote(6), 1_102) })
   })
-  await t.test('nobody may read in an older term', async t => {
+  await t.test('no read is served in an older term', async t => {
     const claims = [{ node: 'a', term: 4, mayRead: true }, { node: 'c', term: 5, mayRead: false }]
     watch().checkClaims(region, 4, claims)
     breaks(t, 'nobody is elected while another may still read by lease', () => { watch().checkClaims(region, 5, claims) })
@@ -266,7 +266,7 @@ t.test('regions', async t => {
       breaks(t, 'replicas are equal at every applied index', () => { audit.look('c', engineWith([[whole, 7]], rows)) })
     }
   })
-  await t.test('one shape an epoch; peer ids are used once', async t => {
+  await t.test('each epoch has one range and membership; peer ids are used once', async t => {
     const audit = new RegionAudit()
     audit.look('a', engineWith([[whole, 7]]))
     const rule = 'a region has one shape and one membership per epoch'

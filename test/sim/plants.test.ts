@@ -45,7 +45,7 @@ t.test('cluster level: some that are found soon', async t => {
   }
 })
 
-t.test('plants from elsewhere: one that is found, and what each other file has wrong', async t => {
+t.test('external injected bugs: one is caught, and each invalid file is explained', async t => {
   const folder = mkdtempSync(join(tmpdir(), 'plants-'))
   const plant = (name: string, text: string): void => { writeFileSync(join(folder, `${name}.toml`), text) }
   const change = (file: string, find: string): string => `[[change]]\nfile = "${file}"\nfind = '''${find}'''\nput = '''return true'''\n`

@@ -49,14 +49,14 @@ t.test('a read outside of its transaction is found in less than 100 seeds, and r
   t.match(output, `replay   KARST_SIM_SEED=${found.seed} node examples/careless-bank.test.mjs`)
 })
 
-t.test('the bank that reads in its transactions stays right, whatever strikes', async t => {
+t.test('the bank that reads inside its transactions stays correct under all faults', async t => {
   const { seeds, faults, simulatedMs } = await simulate({ seeds: rounds(3, 15) }, bankScenario(bank.transfer))
   t.equal(seeds, rounds(3, 15))
   t.ok(Object.values(faults).reduce((sum, count) => sum + count, 0) > 2 * seeds, JSON.stringify(faults))
   t.ok(simulatedMs > 1_000 * seeds)
 })
 
-t.test('what setup returns is the state of one run; raw keys, clock and dice are there', async t => {
+t.test('setup returns the state of one run; raw keys, the clock and randomness are available', async t => {
   const scenario: Scenario<{ readonly seen: number[] }> = {
     setup: async ({ client }) => {
       await client.raw.put('greeting', 'hello')
@@ -90,7 +90,7 @@ const waysOut: readonly (readonly [string, Act, RegExp])[] = [
   ['AbortSignal.timeout', () => AbortSignal.timeout(5), /a real timer was started/],
 ]
 
-t.test('who reaches for the real world is told what and where', async t => {
+t.test('a use of real time, randomness or the network is reported with its location', async t => {
   for (const [name, act, pattern] of waysOut) {
     const { message } = await failureOf(calm, act)
     t.match(message, pattern, name)
@@ -99,7 +99,7 @@ t.test('who reaches for the real world is told what and where', async t => {
   t.ok(Date.now() > 0 && Math.random() < 1 && randomUUID().length === 36, 'the real world is back')
 })
 
-t.test('dates that are given, and the console, are no way out', async t => {
+t.test('explicit dates and the console are allowed', async t => {
   const { log } = console
   let lines = 0
   console.log = () => { lines++ }
@@ -148,12 +148,12 @@ t.test('what never ends is ended: a promise by simulated time, a loop by real ti
   await simulate(calm, () => {})
 })
 
-t.test('a promise that nobody handles fails the seed, and so does what is no Error', async t => {
+t.test('an unhandled rejection fails the seed, and so does a thrown value that is not an Error', async t => {
   t.match((await failureOf(calm, () => { void Promise.reject(new Error('forgotten')) })).message, 'Error: forgotten')
   t.match((await failureOf(calm, () => { throw 'a text' })).message, 'thrown: a text')
 })
 
-t.test('a program that keeps something from run to run is told that its replay went another way', async t => {
+t.test('a program that keeps state between runs gets an error about its diverging replay', async t => {
   let runs = 0
   const { message } = await failureOf(calm, async ({ sleep }) => {
     await sleep(10 * ++runs)

@@ -41,7 +41,7 @@ async function cluster(stores: number, pd = 1) {
   return { world, env, run, within, figure, client: connectFrom(env, world.pdAddresses, { pdTimeoutMs: 2_000 }) }
 }
 
-t.test('a fourth store is filled while all regions sleep; then they sleep again, and nobody polls', async t => {
+t.test('a fourth store is filled while all regions hibernate; then they hibernate again, without polling', async t => {
   const { world, within, figure } = await cluster(4)
   const isAsleep = (): boolean => figure('store_regions_asleep').join() === figure('store_regions').join()
   t.ok(await within(9_000, isAsleep))
@@ -77,7 +77,7 @@ t.test('50 ms more for each sync: the leaders are gone within 15 s, stay away, a
   t.same(errors, [])
 })
 
-t.test('a store that stops tells PD, and is sent no leaders', async t => {
+t.test('a stopping store notifies PD, and gets no leaders', async t => {
   const { world, run, within, figure } = await cluster(3)
   t.ok(await within(30_000, () => figure('store_leaders').every(count => count === 4)))
   const { store, identity } = world.storeHosts[0]!

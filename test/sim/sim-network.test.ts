@@ -114,7 +114,7 @@ t.test('a cut that lasts breaks the stream; what was sent is lost', async t => {
   t.same(rig.take(), ['b closed'])
 })
 
-t.test('a closed end says goodbye behind what it sent; a killed process closes, a machine without power does not', async t => {
+t.test('a close follows the sent data; a killed process closes its connections, a machine without power does not', async t => {
   const { rig, connection } = await connected()
   connection.send(Uint8Array.of(1))
   connection.close('done')
@@ -164,7 +164,7 @@ t.test('a slow reader shows in bufferedBytes, and drains', async t => {
   t.ok(rig.take().includes('a drained'))
 })
 
-t.test('a killed life gets nothing any more', async t => {
+t.test('a killed process receives nothing more', async t => {
   const { rig } = await connected()
   rig.atB!.send(Uint8Array.of(5))
   rig.a.kill('kill')

@@ -22,7 +22,7 @@ function split(cluster: StoreCluster, leader: Machine, key: Uint8Array): { resul
 const kindOf = (outcome: { result?: Answer }): string | undefined =>
   outcome.result === undefined ? undefined : outcome.result.ok ? 'ok' : outcome.result.error.kind
 
-t.test('regions meet where a key can be, whoever asks', t => {
+t.test('region boundaries are valid keys, whoever requests the split', t => {
   const cluster = new StoreCluster(3)
   cluster.validateBoundary = validateBoundary
   cluster.bootstrap(3)
@@ -41,7 +41,7 @@ t.test('regions meet where a key can be, whoever asks', t => {
   t.end()
 })
 
-t.test('PD hears of a wish that the store does not know', t => {
+t.test('a store reports an unknown operator to PD', t => {
   const cluster = new StoreCluster(3)
   cluster.bootstrap(3)
   cluster.elect()
@@ -56,7 +56,7 @@ t.test('PD hears of a wish that the store does not know', t => {
   t.end()
 })
 
-t.test('a split whose end nobody knows is undetermined, and may be carried out later', t => {
+t.test('a split with an unknown outcome is undetermined, and may be applied later', t => {
   const cluster = new StoreCluster(3)
   cluster.bootstrap(3)
   cluster.mustPut('a', '1')
@@ -93,7 +93,7 @@ t.test('a split that lost to another entry is certainly not done', t => {
   t.end()
 })
 
-t.test('PD hears of many regions some at a time, and of each of them', t => {
+t.test('PD receives all of many regions, in batches', t => {
   const cluster = new StoreCluster(1)
   const machine = cluster.machines[0]!
   const store = cluster.start(machine)
@@ -120,7 +120,7 @@ t.test('PD hears of many regions some at a time, and of each of them', t => {
   t.end()
 })
 
-t.test('the key that is told not to lie in a region is one of those asked for', t => {
+t.test('KeyNotInRegion names one of the requested keys', t => {
   const cluster = new StoreCluster(3)
   cluster.bootstrap(3)
   const leader = cluster.elect()
@@ -142,7 +142,7 @@ t.test('the key that is told not to lie in a region is one of those asked for', 
   t.end()
 })
 
-t.test('a write that comes while its region changes hands waits: it is told who leads, or written if nobody takes over', t => {
+t.test('a write during a leader transfer waits: it gets the new leader, or succeeds if the transfer fails', t => {
   for (const takesOver of [true, false]) {
     const cluster = new StoreCluster(3)
     cluster.bootstrap(3)

@@ -43,7 +43,7 @@ class Endpoint {
   }
 }
 
-t.test('who means another store, leadership or shape of keys than is here hears so', t => {
+t.test('a request with another store, term or key layout gets an error', t => {
   const door = new Endpoint()
   const { id } = door.leader
   const leads = term(door.cluster.term(door.leader))
@@ -55,7 +55,7 @@ t.test('who means another store, leadership or shape of keys than is here hears 
   t.end()
 })
 
-t.test('leaders alone answer reads: a follower names its leader, and no old state is known to be whole', t => {
+t.test('only leaders serve reads: a follower names its leader, and refuses stale reads without a safe timestamp', t => {
   const door = new Endpoint()
   const follower = door.cluster.machines.find(machine => machine !== door.leader)!
   t.equal(door.read({ readMode: 'replica' }), 'ok')
@@ -66,7 +66,7 @@ t.test('leaders alone answer reads: a follower names its leader, and no old stat
   t.end()
 })
 
-t.test('what is not urgent gives way when half of what may be under way is', t => {
+t.test('low-priority requests are refused when half of the in-flight limit is used', t => {
   const door = new Endpoint({ writesPendingBytesMax: 10_000 })
   const first = door.write({}, 6_000)
   t.match(door.write({ priority: 'low' }).outcome, { kind: 'ServerIsBusy', reason: /too many bytes/ })

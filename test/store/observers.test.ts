@@ -36,7 +36,7 @@ function transfer(cluster: StoreCluster, from: Machine, to: Machine): { error?: 
   return outcome
 }
 
-t.test('a leadership is told when the leader knows its region, with its term, and is over before another begins', t => {
+t.test('a leadership is announced with its term once the leader has its region, and ends before another begins', t => {
   const cluster = new StoreCluster(3)
   cluster.bootstrap(3)
   const first = cluster.elect()
@@ -55,7 +55,7 @@ t.test('a leadership is told when the leader knows its region, with its term, an
   t.end()
 })
 
-t.test('a split is told by every replica, and its children are led afterwards', t => {
+t.test('every replica announces a split, and its children get leaders afterwards', t => {
   const cluster = new StoreCluster(3)
   cluster.bootstrap(3)
   const leader = cluster.elect()
@@ -133,7 +133,7 @@ t.test('an observer that is never ready holds nothing up for long', t => {
   t.end()
 })
 
-t.test('entries are told where the region is led, in order, also those in which somebody else has a condition', t => {
+t.test('entries are delivered in order on the leader, also those with another client\'s conditional write', t => {
   const cluster = new StoreCluster(3)
   cluster.bootstrap(3)
   const leader = cluster.elect()

@@ -14,7 +14,7 @@ const range = (id: number, start: number, end: number): Region =>
     epoch: { confVer: 1, version: 1 }, peers: [] })
 const idsOf = (regions: readonly Region[]): number[] => regions.map(region => region.regionId)
 
-t.test('whatever comes and goes, it answers as a sorted list would', async t => {
+t.test('after any inserts and removals, lookups agree with a sorted list', async t => {
   const changes = fc.array(fc.record({ id: fc.integer({ min: 1, max: 40 }), start: fc.nat(60), width: fc.integer({ min: 1, max: 5 }), goes: fc.boolean() }),
     { maxLength: 120 })
   fc.assert(fc.property(changes, fc.nat(66), fc.nat(20), fc.nat(5), (all, start, width, count) => {

@@ -50,7 +50,7 @@ function mustBeTombstone(t: Test, stores: Stores, store: number, id: number, key
   t.equal(machine.log!.region(regionId(id))?.hardState, undefined)
 }
 
-t.test('a child that hears its group before its split, and again after its removal, leaves a tombstone and nothing else', t => {
+t.test('a child that gets Raft messages before its split, and again after its removal, leaves only a tombstone', t => {
   for (const hasParent of [true, false]) {
     const stores = new Stores(4, { snapshotBytesPerSecond: 150, snapshotConcurrencyMax: 1 })
     for (const key of names('a', 50)) stores.mustPut(key, key)
@@ -77,7 +77,7 @@ t.test('a child that hears its group before its split, and again after its remov
   t.end()
 })
 
-t.test('word of a removal may repeat the vote of a transfer; word of a merge that names no region is dropped', t => {
+t.test('a removal notice may repeat the vote of a transfer; a merge notice that names no region is dropped', t => {
   const words = [
     [MessageType.Vote, campaignTransferContext, true], [MessageType.Heartbeat, new Uint8Array(8), false],
     [MessageType.Heartbeat, new Uint8Array(3), false],
@@ -94,7 +94,7 @@ t.test('word of a removal may repeat the vote of a transfer; word of a merge tha
   t.end()
 })
 
-t.test('a learner without rows goes, too, when its region was merged away while its store restarted', t => {
+t.test('an uninitialized learner is destroyed when its region was merged away while its store restarted', t => {
   const stores = new Stores(4, { peerStaleMs: 5_000 })
   stores.mustPut('a', 'value')
   const [source, target] = [stores.splitOff('g'), stores.splitOff('m')]
@@ -113,7 +113,7 @@ t.test('a learner without rows goes, too, when its region was merged away while 
   t.end()
 })
 
-t.test('a learner that was removed and merged away while it was cut off goes with one stale check, and makes room', t => {
+t.test('a learner that was removed and merged away while it was cut off is destroyed by one stale check, and frees its range', t => {
   for (const isAsleep of [false, true]) {
     const stores = new Stores(4, { peerStaleMs: 5_000 })
     stores.mustPut('a', 'value')
@@ -134,7 +134,7 @@ t.test('a learner that was removed and merged away while it was cut off goes wit
   t.end()
 })
 
-t.test('a ghost is told by whoever has its keys now, when all that it knew have moved away', t => {
+t.test('a stale peer is notified by the region that has its keys now, when all peers that it knew have moved away', t => {
   const stores = new Stores(7, { peerStaleMs: 60_000 })
   stores.mustPut('a', 'value')
   const source = stores.splitOff('m')
@@ -175,7 +175,7 @@ t.test('the follower with the short log sleeps, and the leader is lost: the othe
   t.end()
 })
 
-t.test('a store that was down during a split gets the child though nobody writes', t => {
+t.test('a store that was down during a split gets the child without any write', t => {
   const stores = new Stores(3)
   stores.mustPut('a', 'value')
   stores.sleep()
@@ -209,7 +209,7 @@ t.test('a joint change makes the leader of sleepers a learner: another leads wit
   t.end()
 })
 
-t.test('the leader dies in a joint configuration, and nobody asks anything: the next one leaves it within 5 s', t => {
+t.test('the leader dies in a joint configuration, without requests: the next one leaves it within 5 s', t => {
   for (let seed = 1; seed <= 4; seed++) {
     const stores = withLearners(t, seed)
     const { confVer } = stores.region().epoch

@@ -93,7 +93,7 @@ const meta: StoreMeta = {
   storeId: storeId(3), address: 'a:1', statusAddress: '', labels: {}, version: '', state: 'up', startedAtWallMs: 0,
 }
 
-t.test('a client is served what clients ask for, and nothing of what stores say to stores and PD', async t => {
+t.test('a client may send client requests, but none of those between nodes', async t => {
   const door = await new Endpoint().listen()
   for (const name of names) {
     const heard = door.ask(hello('client'), name, requests[name][0] as Requests[typeof name])
@@ -108,7 +108,7 @@ t.test('a client is served what clients ask for, and nothing of what stores say 
   t.equal(door.ask(hello('pd', 0), 'JoinMember', requests.JoinMember[0]!), 'ok', 'a member that has no id yet')
 })
 
-t.test('from another machine only who knows the cluster secret administers', async t => {
+t.test('remote administration needs the cluster secret', async t => {
   const door = await new Endpoint('pd').listen()
   door.isLocal = false
   const removal = { store: { ...meta, state: 'offline' }, force: false, incarnation: 0, previous: [] }
@@ -118,7 +118,7 @@ t.test('from another machine only who knows the cluster secret administers', asy
   t.same(denied(hello('pd')), [])
 })
 
-t.test('a store speaks for itself alone', async t => {
+t.test('a store can act only in its own name', async t => {
   const door = await new Endpoint().listen()
   const stats = {
     storeId: storeId(3), capacityBytes: 0, availableBytes: 0, usedBytes: 0, regionCount: 0, leaderCount: 0, isBusy: false,

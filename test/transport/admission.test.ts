@@ -27,7 +27,7 @@ t.test('clients of one address fill their share and no more; peers of that addre
   t.end()
 })
 
-t.test('strangers and clients of many addresses leave the share of peers alone; nothing is kept of those who went', t => {
+t.test('unauthenticated connections and clients leave the peers\' share free; closed ones leave no state', t => {
   const admission = new Admission({ ...limits, connectionsMax: 1_000 })
   for (let at = 0; at < 900; at++) t.ok(admission.onOpen(`a${at}`) && admission.admit(`a${at}`, 'client') === 'client')
   t.ok(admission.onOpen('b'), 'it may be a peer')

@@ -62,7 +62,7 @@ function inWords(result: CallResult<RpcName>): string {
   return result.result.ok ? 'ok' : result.result.error.kind
 }
 
-t.test('nothing is dialled before the first call; Hello goes first and alone; a turn is one message each way', async t => {
+t.test('the first call dials; Hello is sent first and alone; one event-loop iteration is one message each way', async t => {
   const s = setup()
   await s.serve({ RawGet: (request, respond) => respond(ok({ value: request.key })) })
   s.world.run(100)
@@ -113,7 +113,7 @@ t.test('a server that never says Hello is given up on', async t => {
   t.ok(s.dialler().isEnded)
 })
 
-t.test('a dial that hangs in the dark ends, too', async t => {
+t.test('a dial without any response times out', async t => {
   const s = setup()
   s.world.dark.add(address)
   s.get()
@@ -153,7 +153,7 @@ t.test('a call made after the loss waits for the new connection and knows that i
   t.same(s.ends.slice(2), ['3 ok'])
 })
 
-t.test('dials are spaced: 50 ms doubling to 2 s, less up to half by dice', async t => {
+t.test('dials are spaced: 50 ms doubling to 2 s, less a random jitter of up to half', async t => {
   const s = setup()
   for (let i = 0; i < 12_000; i++) {
     s.get()
@@ -180,7 +180,7 @@ t.test('a connection that flaps is not redialled in a spin', async t => {
   t.ok(s.world.dials.length < 20, `${s.world.dials.length} dials in 10 s`)
 })
 
-t.test('time-outs: waiting for a dial, in flight; the server is told, the late answer is dropped there', async t => {
+t.test('timeouts while dialling and in flight; the server gets a Cancel, and drops the late response', async t => {
   const s = setup()
   const rpc = await s.serve()
   s.world.dark.add(address)
@@ -347,7 +347,7 @@ t.test('closing from inside an answer ends the rest of the message', async t => 
   t.same(ends, ['ok', 'Closed sent=true', 'Closed sent=true'])
 })
 
-t.test('a peer that falls silent is noticed while answers are owed, in three to four seconds', async t => {
+t.test('a silent peer is detected within three to four seconds while responses are due', async t => {
   const s = setup()
   await s.serve()
   s.get()
@@ -367,7 +367,7 @@ t.test('a peer that falls silent is noticed while answers are owed, in three to 
   t.ok(s.world.nowMs - fromMs < 4_200)
 })
 
-t.test('whoever slept himself does not take the others for dead', async t => {
+t.test('a process that was paused does not declare its peers dead', async t => {
   const s = setup()
   await s.serve()
   s.get()
@@ -378,7 +378,7 @@ t.test('whoever slept himself does not take the others for dead', async t => {
   t.ok(s.channel.isConnected)
 })
 
-t.test('damage from a server ends the connection with a word about it', async t => {
+t.test('a malformed frame from a server closes the connection with a reason', async t => {
   const s = setup()
   s.world.listeners.set(address, { accept: end => ({
     onMessage: bytes => {

@@ -199,7 +199,7 @@ t.test('a message over the limit ends the connection', async t => {
   t.pass('and is forgotten')
 })
 
-t.test('a frame over the limit is refused in words', async t => {
+t.test('a frame over the limit is refused with a message', async t => {
   const { socket, heard, isClosed } = await greeted()
   const frame = requestFrame('RawPut', 1, { context, key: utf8('k'), value: new Uint8Array((16 << 20) - 300), ttlSeconds: 0 })
   const before = damages()
@@ -231,7 +231,7 @@ t.test('a client that asks and does not read costs its share, and the others go 
   t.equal(rpc.metrics().transport_inbox_bytes, 0)
 })
 
-t.test('small reads whose answers pile up are told that the server is busy', async t => {
+t.test('small reads whose responses pile up get a busy error', async t => {
   const { socket, heard } = await greeted()
   socket.pause()
   const key = new Uint8Array(1 << 20).fill(7)

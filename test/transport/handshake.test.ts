@@ -53,7 +53,7 @@ t.test('a proof is the MAC that docs/wire-protocol.md describes', async t => {
   t.equal(accept.peer?.nodeId, 3)
 })
 
-t.test('what was heard cannot be used again, for or by anybody else', async t => {
+t.test('a recorded handshake cannot be replayed, for or by another node', async t => {
   const heard = meet(store(3), store(1))
   const replayed = new AcceptorHandshake(random, () => store(1), secret)
   replayed.onHello(heard.greeting)
@@ -90,7 +90,7 @@ t.test('nodes without a challenge are of an older version; clients need none', a
   t.equal(client.peer?.role, 'client')
 })
 
-t.test('versions: the highest that both speak, or a sentence', async t => {
+t.test('versions: the highest common one, or an error message', async t => {
   const of = (lowest: number, highest?: number): Hello => ({ ...hello('client'), protocolVersion: lowest, protocolVersionMax: highest })
   t.equal(helloMismatch(of(1), of(1, 4)), undefined)
   t.equal(helloMismatch(of(2, 3), of(3, 9)), undefined)

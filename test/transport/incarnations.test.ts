@@ -44,7 +44,7 @@ class Node {
   }
 }
 
-t.test('who has heard a newer life of a store listens to the older one no more, and tells it', async t => {
+t.test('a node that has seen a newer incarnation of a store rejects the older one, and notifies it', async t => {
   const world = new FakeWorld()
   const book = new Map([[1, 'one'], [2, 'two']])
   const two = await new Node(world, 'two', life(2, 500), book).serve()
@@ -74,7 +74,7 @@ t.test('who has heard a newer life of a store listens to the older one no more, 
   t.same(world.crashes, [])
 })
 
-t.test('a node that starts again is heard at once, whatever its old connections say', async t => {
+t.test('a restarted node is accepted at once, whatever its old connections send', async t => {
   const world = new FakeWorld()
   const book = new Map([[2, 'two']])
   const two = await new Node(world, 'two', life(2, 1), book).serve()
@@ -91,7 +91,7 @@ t.test('a node that starts again is heard at once, whatever its old connections 
 let drawn = 0
 const random = { float: () => 0.5, below: () => 0, bytes: (count: number) => new Uint8Array(count).fill(++drawn) }
 
-t.test('word of a newer life is proved: nobody between the two can end a store, or make it pass for another life', t => {
+t.test('a notice of a newer incarnation is authenticated: an intermediary can neither stop a store nor forge its incarnation', t => {
   const incarnations = new Incarnations()
   incarnations.enter(life(1, 20), () => {})
   const dial = (incarnation: number): DiallerHandshake => new DiallerHandshake(random, () => life(1, incarnation), secret)
@@ -122,7 +122,7 @@ t.test('word of a newer life is proved: nobody between the two can end a store, 
   t.end()
 })
 
-t.test('a store that has obeyed a newer PD speaks with no older one, whoever dials', t => {
+t.test('a store that has followed a newer PD refuses an older one, whichever side dials', t => {
   const pd = (pdGeneration?: number, nodeId = 9): Hello => ({ ...hello('pd', nodeId), features: ownFeatures, pdGeneration })
   const one = (pdGeneration?: number): Hello => ({ ...life(1, 5), pdGeneration })
   const meet = (dialler: Hello, acceptor: Hello): string => {
@@ -141,7 +141,7 @@ t.test('a store that has obeyed a newer PD speaks with no older one, whoever dia
   t.end()
 })
 
-t.test('who answers at an address', async t => {
+t.test('the identity of the node at an address', async t => {
   const world = new FakeWorld()
   await new Node(world, 'two', life(2, 9), new Map()).serve()
   const ask = async (address: string): Promise<Hello | undefined> => {

@@ -84,7 +84,7 @@ async function serve(
 const put = (valueBytes: number): Uint8Array =>
   messagesToServer(requestFrame('RawPut', 1, { context, key: utf8('k'), value: new Uint8Array(valueBytes), ttlSeconds: 0 }))
 
-t.test('what strangers leave unfinished has one budget, and costs no more than that', async t => {
+t.test('partial frames of unauthenticated clients share one budget, and use no more than that', async t => {
   const { address, metric, check } = await serve(t, { unfinishedBytesMax: 18 * mib })
   const half = put(8 * mib).subarray(0, mib)
   const crowd: Stranger[] = []
@@ -100,7 +100,7 @@ t.test('what strangers leave unfinished has one budget, and costs no more than t
   await until('given back', () => metric('transport_unfinished_bytes') === 0)
 })
 
-t.test('a frame that does not end in time, in words; one that does is served', async t => {
+t.test('a frame that is not completed in time is refused with a message; a timely one is served', async t => {
   const { address, served } = await serve(t, { unfinishedMsMax: 3_000 })
   const [slow, quick] = [await greeted(address), await greeted(address)]
   const bytes = put(100 * kib)
@@ -143,7 +143,7 @@ t.test('pongs that are not read do not pile up', async t => {
 /** As on a machine that gives this process no time: its loop stands still. */
 function standStill(ms: number): void { Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms) }
 
-t.test('a server that stood still itself reads what has come before it ends anybody for being late', async t => {
+t.test('a server that was paused reads its input before it closes any connection as late', async t => {
   const { address } = await serve(t, { helloMsMax: 1_000 })
   const one = await stranger(address, upgrade)
   await until('upgraded', () => one.heard().includes('\r\n\r\n'))
@@ -156,7 +156,7 @@ t.test('a server that stood still itself reads what has come before it ends anyb
   t.match(silent.heard(), /no Hello in time/, 'who says nothing goes')
 })
 
-t.test('a client that stood still itself goes on with its dial', async t => {
+t.test('a client that was paused continues its dial', async t => {
   const { address, metric } = await serve(t)
   const client = realNode('client')
   t.teardown(() => { client.close() })
@@ -169,14 +169,14 @@ t.test('a client that stood still itself goes on with its dial', async t => {
   t.equal(metric('transport_connections_accepted_total'), before + 1, 'on the same connection')
 })
 
-t.test('who does not finish its upgrade is sent away', async t => {
+t.test('a connection that does not finish its upgrade is closed', async t => {
   const { address } = await serve(t)
   const slow = await stranger(address, 'GET / HT')
   await until('sent away', () => slow.isEnded())
   t.pass('it was')
 })
 
-t.test('those who knock and say nothing leave files for the log and the engine', async t => {
+t.test('silent connections leave file descriptors for the log and the engine', async t => {
   const filesMax = openFiles() + 300
   // Each has two ends here. node:http counts those who knock.
   const { address, check } = await serve(t, undefined, { filesMax, connectionsMax: 100 })

@@ -134,7 +134,7 @@ t.test('raft goes over and comes in order; both ends of a link learn of its deat
   rpc.close()
 })
 
-t.test('the network itself: bytes of every length class, many at once, in order, both ways; drained; closed with a word', async t => {
+t.test('the network: messages of every length class, concurrent, in order, both ways; draining; closing with a reason', async t => {
   const left = realNode('left')
   const right = realNode('right')
   t.teardown(() => { left.close(); right.close() })

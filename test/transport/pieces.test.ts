@@ -74,7 +74,7 @@ t.test('frames are served however the stream is cut', async t => {
   }
 })
 
-t.test('a frame that is not finished in time ends its connection, in words; others go on', async t => {
+t.test('a frame that is not finished in time closes its connection with a message; others continue', async t => {
   const { world, rpc, client } = await serve()
   const [slow, healthy] = [client(), client()]
   slow.end.send(put(1, 100 * kib).subarray(0, 90 * kib))

@@ -180,7 +180,7 @@ t.test('while a store is being dialled the newest few are kept', async t => {
   t.same(large.got, [8, 9, 10], 'limited in bytes, too')
 })
 
-t.test('nobody there: dials are spaced, messages are refused meanwhile', async t => {
+t.test('without a listener, dials are spaced and messages are refused meanwhile', async t => {
   const s = new Setup()
   t.same(s.send(numbered(1)), [true])
   s.world.run(5)
@@ -196,7 +196,7 @@ t.test('nobody there: dials are spaced, messages are refused meanwhile', async t
   t.match(s.events, [/^up 2/], 'found without a send')
 })
 
-t.test('a store that nobody writes to is not dialled for ever', async t => {
+t.test('a store without traffic is not dialled for ever', async t => {
   const s = new Setup()
   s.send(numbered(1))
   s.world.run(transportLimits.raftWantedMs + 3_000)
@@ -209,7 +209,7 @@ t.test('a store that nobody writes to is not dialled for ever', async t => {
   t.same(s.got, [2])
 })
 
-t.test('a broken link is told at once, in a later turn, and mended in the background', async t => {
+t.test('a broken link is reported in the next event-loop iteration, and reconnected in the background', async t => {
   const s = await new Setup().up()
   s.world.run(5_000)
   const brokenAt = s.world.nowMs

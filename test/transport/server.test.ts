@@ -92,7 +92,7 @@ t.test('Hello is answered with Hello; requests may come right behind it', async 
   t.same(raw.heard(), [['RawGet 3 →', 'RawGet 4 →']], 'messages of one turn are answered by one')
 })
 
-t.test('every kind of damage ends its connection, is counted by kind and is nobody else\'s business', async t => {
+t.test('every kind of malformed frame closes only its connection, and is counted by kind', async t => {
   const s = await new Setup().serve()
   const healthy = s.connect()
   const request = getFrame(9)
@@ -153,7 +153,7 @@ t.test('nothing is served before Hello', async t => {
   t.equal(s.metric('transport_requests_total'), 0)
 })
 
-t.test('who says nothing is sent away', async t => {
+t.test('a silent connection is closed', async t => {
   const s = await new Setup().serve()
   const raw = s.connect('nobody')
   s.world.run(transportLimits.handshakeMsMax - 20)
@@ -165,7 +165,7 @@ t.test('who says nothing is sent away', async t => {
   t.same(polite.heard(), [], 'a client that said Hello may be quiet for an hour')
 })
 
-t.test('another cluster is refused in words and counted', async t => {
+t.test('another cluster is refused with a message, and counted', async t => {
   const s = await new Setup().serve()
   const raw = s.connect('nobody')
   raw.say(helloFrame(hello('client', 0, 8n)), getFrame(1))
@@ -177,14 +177,14 @@ t.test('another cluster is refused in words and counted', async t => {
   t.equal(s.metric('transport_hello_mismatches_total'), 2)
 })
 
-t.test('Ping is answered by everybody; what has no handler or no codec is Unimplemented', async t => {
+t.test('every server responds to Ping; a request without a handler or codec is Unimplemented', async t => {
   const s = await new Setup().serve({})
   const raw = s.connect()
   raw.say(requestFrame('Ping', 1, { sentAtMs: 12.5 }), getFrame(2), emptyFrame(127, 3), emptyFrame(125, 4))
   t.same(raw.heard(), [['Ping 1 →', 'RawGet 2 →', 'kind 255 3', 'kind 253 4']])
 })
 
-t.test('handlers are told who asks and when', async t => {
+t.test('handlers get the caller\'s identity and the arrival time', async t => {
   const contexts: RpcHandlerContext[] = []
   const s = await new Setup().serve({ RawGet: (request, respond, from) => {
     contexts.push(from)
@@ -203,7 +203,7 @@ t.test('an answer that does not fit becomes an error that names the limit', asyn
   t.same(raw.heard(), [['RawGet 1 →']])
 })
 
-t.test('what a handler throws is ours: it is not caught here', async t => {
+t.test('the transport does not catch a handler\'s exception', async t => {
   const s = await new Setup().serve({ RawGet: () => { throw new Error('a broken invariant') } })
   s.connect().say(getFrame(1))
   s.world.run(5)
@@ -236,7 +236,7 @@ t.test('requests in flight are limited per connection', async t => {
   t.equal(owed.length, max - 10 + 1)
 })
 
-t.test('who does not read is told busy before anything is begun for it, also within one message', async t => {
+t.test('a client that does not read gets a busy error before its request starts, also within one message', async t => {
   const value = new Uint8Array(3 << 20)
   let asked = 0
   const s = await new Setup().serve({ RawGet: (request, respond) => {
@@ -285,7 +285,7 @@ t.test('cancelled requests are not answered, answered ones not cancelled', async
   t.same(raw.heard(), [['RawGet 999 →']], 'an old cancel does not hit a later request')
 })
 
-t.test('raft comes from stores, in order, and from nobody else', async t => {
+t.test('Raft messages are accepted only from stores, in order', async t => {
   const s = await new Setup().serve()
   const store = s.connect(hello('store', 1))
   // Snapshots have a door of their own.

@@ -155,7 +155,7 @@ t.test('raft of stores does not wait for clients', async t => {
   t.ok(at >= 0 && at <= framesOfTurn, `raft came after ${at} requests`)
 })
 
-t.test('a large read begins when its answer has room; all of them are answered, and none is refused', async t => {
+t.test('a large read starts when there is memory for its response; all are served, and none is refused', async t => {
   const page = new Uint8Array(4 * mib - 1_000)
   const s = await new Setup().serve({ RawScan: (request, respond) => {
     s.count('scan')
@@ -178,7 +178,7 @@ t.test('a large read begins when its answer has room; all of them are answered, 
   t.equal(s.metric('transport_request_bytes'), 0)
 })
 
-t.test('however many do not read, the next one has room; all together stay under one budget', async t => {
+t.test('however many clients do not read, the next one gets memory, and all stay within one budget', async t => {
   const page = new Uint8Array(3 * mib)
   const s = await new Setup().serve({ RawScan: (request, respond) => {
     respond(ok({ rows: PackedRows.of([{ key: utf8('k'), value: page }]), more: true }))

@@ -57,7 +57,7 @@ t.test('version next and today\'s understand each other, whoever dials, clients 
   }
 })
 
-t.test('versions without one in common tell so in words, once on each side, and that it is over', async t => {
+t.test('nodes without a common version log that once on each side, and again when it is resolved', async t => {
   const pair = await new Pair(hello('client')).serve()
   pair.served = { ...pair.served, protocolVersion: 2, protocolVersionMax: 3 }
   pair.askFor(50)

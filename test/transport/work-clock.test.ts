@@ -20,7 +20,7 @@ class Machine {
   }
 }
 
-t.test('time in which others have the core is not ours', async t => {
+t.test('time in which the process was descheduled does not count', async t => {
   const machine = new Machine()
   const work = new WorkClock(machine.clock)
   const start = work.now()

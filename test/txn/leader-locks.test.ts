@@ -115,7 +115,7 @@ t.test('after a transfer that failed each lock stands in one place, and can be g
   t.end()
 })
 
-t.test('a lock that is granted while its region changes hands is known to the next leader', t => {
+t.test('a lock that is granted during a leader transfer is known to the next leader', t => {
   for (const isAnyHeld of [true, false]) {
     const stores = new TxnStores()
     const { cluster } = stores
@@ -132,7 +132,7 @@ t.test('a lock that is granted while its region changes hands is known to the ne
   t.end()
 })
 
-t.test('a crash loses younger ones: prewrite goes on if nobody has made use of that, and is refused if somebody has', t => {
+t.test('a crash loses recent in-memory locks: prewrite succeeds unless another transaction has used the key', t => {
   const stores = new TxnStores()
   const { cluster } = stores
   const startTs = lockAll(stores)
@@ -151,7 +151,7 @@ t.test('a crash loses younger ones: prewrite goes on if nobody has made use of t
   t.end()
 })
 
-t.test('what is too much for a region goes through raft; so does everything where that is wished', t => {
+t.test('locks beyond a region\'s memory limit go through Raft, and so do all locks if so configured', t => {
   for (const regionBytesMax of [0, 600]) {
     const stores = new TxnStores(3, {}, undefined, { regionBytesMax, storeBytesMax: 1e9 })
     const startTs = stores.now()
@@ -164,7 +164,7 @@ t.test('what is too much for a region goes through raft; so does everything wher
   t.end()
 })
 
-t.test('a lock that was taken in memory, and again through raft when there was no room, is the later one', t => {
+t.test('a lock that was taken in memory, and again through Raft when memory was full, is the later one', t => {
   for (const isMoved of [false, true]) {
     const stores = new TxnStores(3, {}, undefined, { regionBytesMax: 600, storeBytesMax: 1e9 })
     const startTs = stores.now()
@@ -182,7 +182,7 @@ t.test('a lock that was taken in memory, and again through raft when there was n
   t.end()
 })
 
-t.test('a prewrite that nobody knows the end of leaves no lock in memory that is gone from the engine', t => {
+t.test('a prewrite with an unknown outcome leaves no in-memory lock that the engine no longer has', t => {
   const stores = new TxnStores()
   const { cluster } = stores
   cluster.world.runFor(100)

@@ -94,7 +94,7 @@ t.test('locks in the memory of the source, and its rollbacks, hold in the target
   t.end()
 })
 
-t.test('who waits in the source, for a lock or for changes, is sent on at once', t => {
+t.test('lock waiters and watchers in the source are redirected at once', t => {
   const stores = new Halves()
   const { cluster, source } = stores
   stores.atSource('KvPessimisticLock', stores.lockOf(stores.now(), 'a'))

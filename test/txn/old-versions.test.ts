@@ -41,7 +41,7 @@ const letGo = (stores: TxnStores, safePoint: Ts): void => { for (const { store }
 const settled = (stores: TxnStores, count: number): boolean =>
   stores.cluster.world.until(() => stores.cluster.machines.every(machine => versions(machine) === count), 20_000)
 
-t.test('a thousand versions become one on every replica, and the value of each goes with it', async t => {
+t.test('a thousand versions become one on every replica, and their values are deleted too', async t => {
   const stores = new TxnStores(3, config)
   let last = tsZero
   for (let i = 0; i < 1_000; i++) last = commit(stores, 'k', `${i}${long}`)
@@ -62,7 +62,7 @@ t.test('a thousand versions become one on every replica, and the value of each g
   t.same(stores.cluster.fatal, [])
 })
 
-t.test('exactly at the safe point everything is there; below nobody reads, and nobody who began there locks', async t => {
+t.test('reads at the safe point see everything; below it reads and locks are refused', async t => {
   const stores = new TxnStores(1, config)
   const { world } = stores.cluster
   const first = commit(stores, 'k', 'first')
@@ -118,7 +118,7 @@ t.test('a command that has read, and decides when the safe point has passed it, 
   t.match(late.result, { error: { kind: 'BelowSafePoint' } })
 })
 
-t.test('who holds on to an old state holds up what he needs, and nothing else', async t => {
+t.test('a pinned snapshot holds back GC only for what it needs', async t => {
   const stores = new TxnStores(1, config)
   const { cluster } = stores
   const [first] = [commit(stores, 'k', 'first'), commit(stores, 'k', 'second')]
@@ -138,7 +138,7 @@ t.test('who holds on to an old state holds up what he needs, and nothing else', 
   t.ok(settled(stores, 1))
 })
 
-t.test('a restart remembers what may have gone, also before PD is heard; and a replica made of a snapshot knows it from there', async t => {
+t.test('the GC horizon survives a restart before PD responds, and travels with a Raft snapshot', async t => {
   const stores = new TxnStores(3, { ...config, logGcCountLimit: 5 })
   const { cluster } = stores
   const { world } = cluster
@@ -165,7 +165,7 @@ t.test('a restart remembers what may have gone, also before PD is heard; and a r
   t.same(cluster.fatal, [])
 })
 
-t.test('versions that go while a read fetches the rest of its state from disk do not mix up its answers', async t => {
+t.test('versions that are collected while a read fetches from disk do not corrupt its result', async t => {
   const stores = new TxnStores(1, config)
   const { cluster } = stores
   const [machine] = cluster.machines
@@ -183,7 +183,7 @@ t.test('versions that go while a read fetches the rest of its state from disk do
   t.same(cluster.fatal, [])
 })
 
-t.test('a commit that is repeated when its record was collected is not told that it has failed', async t => {
+t.test('a repeated commit whose record was collected is not reported as failed', async t => {
   const stores = new TxnStores(3, config)
   const startTs = stores.now()
   stores.must('KvPrewrite', stores.prewriteOf(startTs, [put('k', 'first')]))

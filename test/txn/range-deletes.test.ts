@@ -27,7 +27,7 @@ function commit(stores: TxnStores, ...names: readonly string[]): Ts {
   return startTs
 }
 
-t.test('all versions, locks and long values go, of replicated locks and of those that only the leader knows', t => {
+t.test('all versions, long values and locks are deleted, both replicated and in-memory ones', t => {
   const stores = new TxnStores()
   commit(stores, 'a', 'b', 'c', 'd')
   t.same(stores.must('KvPrewrite', stores.prewriteOf(stores.now(), [put('ba', long)])).errors, [])
@@ -66,7 +66,7 @@ t.test('the same delete from several stores is one entry, and is repeated only a
   t.end()
 })
 
-t.test('a commit that comes while the range goes waits, and finds its lock gone', t => {
+t.test('a commit during the range delete waits, and finds its lock gone', t => {
   const stores = new TxnStores()
   const startTs = stores.now()
   t.same(stores.must('KvPrewrite', stores.prewriteOf(startTs, [put('b', long)])).errors, [])

@@ -26,7 +26,7 @@ class Setup {
   isAway(): void { for (const done of this.asked.splice(0)) done(undefined) }
 }
 
-t.test('after an hour in which nobody asked for anything, the first timestamp of PD is one; those of next year are not', t => {
+t.test('after an idle hour, PD\'s current timestamp is accepted, and one of next year is not', t => {
   const setup = new Setup()
   setup.timestamps.confirm(tsZero, () => {})
   setup.answer()
@@ -74,7 +74,7 @@ t.test('regions that a store begins to lead share one timestamp, and are forgott
   t.end()
 })
 
-t.test('a timestamp too far ahead for what we know is judged when PD has answered: its new leader may have an earlier clock', t => {
+t.test('a timestamp that seems too far ahead is checked against PD, whose new leader may have a faster clock', t => {
   const setup = new Setup()
   const { timestamps, concurrency } = setup
   timestamps.confirm(tsZero, () => {})

@@ -78,7 +78,7 @@ t.test('check: 0 for an order that explains it, 1 for none, 2 for what is no his
   t.match(JSON.parse(missing.out), { error: { code: 'Usage' } })
 })
 
-t.test('wrong usage is told as such', async t => {
+t.test('invalid usage is reported', async t => {
   const cases: readonly (readonly [RegExp, readonly string[]])[] = [
     [/unknown fault "earthquake"/, ['register', '--faults', 'earthquake']],
     [/--faults needs a cluster that this command starts/, ['register', '--pd', '127.0.0.1:1', '--faults', 'kill']],
@@ -116,7 +116,7 @@ t.test('register with own processes and faults', async t => {
   t.same([report.verdict, report.faults.map(fault => [fault.kind, fault.bit])], ['passed', [['kill-leader', true], ['pause', true]]])
 })
 
-t.test('tso: each fault bites, and timestamps only rise', async t => {
+t.test('tso: each fault has an effect, and timestamps only rise', async t => {
   const { code, out } = await karst('tso', '--rounds', '6', '--seed', '5', '--json')
   t.match(JSON.parse(out), { verdict: 'passed', faults: ['kill', 'clock', 'pause', 'transfer', 'kill-all', 'partition'].map(kind => ({ kind, bit: true })) })
   t.equal(code, 0)

@@ -119,7 +119,7 @@ t.test('bank', async t => {
   t.match(found(move(3, 'fail'), ['read', { a: 7, b: 13 }]), /bank-end/, 'one that failed is there')
 })
 
-t.test('what is stored, against what clients were told', async t => {
+t.test('stored versions are compared with the outcomes that clients received', async t => {
   const ts = (value: number): Ts => BigInt(value) as Ts
   const record = (more: Partial<TxnRecord>): TxnRecord => ({
     startTs: ts(5), mode: '2pc', floorTs: ts(0), reads: [], writes: new Map([['x', 'new'], ['y', 'new']]),

@@ -47,7 +47,7 @@ t.test('registers of which each operation is a transaction', async t => {
   t.same([run.verdict, run.reasons], ['passed', []])
 })
 
-t.test('a client that ends between any two of its steps: whoever comes next finds all or nothing', async t => {
+t.test('after a client crashes between any two steps, the next reader finds all or nothing', async t => {
   const { pd } = cluster.connection()
   const border = engineKeyOf('right')
   await waitFor('two regions', patienceMs, async () => {

@@ -73,7 +73,7 @@ async function runOn(lie: Lie, seed: number, path?: string): Promise<{ verdict: 
   return { ...totals, verdict: checkRegister(recorder.lines).verdict }
 }
 
-t.test('an honest store passes, also when outcomes are open', async t => {
+t.test('a correct store passes, also when outcomes are unknown', async t => {
   const path = join(mkdtempSync(join(tmpdir(), 'karst-verify-')), 'history.jsonl')
   const honest = await runOn('none', 1, path)
   t.equal(honest.verdict, 'linearizable')
@@ -86,7 +86,7 @@ t.test('an honest store passes, also when outcomes are open', async t => {
   t.ok(open.info > 5, `${open.info} open outcomes`)
 })
 
-t.test('every lie is found', async t => {
+t.test('every injected anomaly is found', async t => {
   for (const lie of ['lost write', 'stale read', 'refused but done', 'double swap', 'delete ignored'] as const) {
     t.equal((await runOn(lie, 3)).verdict, 'violation', lie)
   }

@@ -27,7 +27,7 @@ t.test('every RPC has the frame kind of messages.ts', async t => {
   for (const name of names) t.equal(rpcCodecs[name].kind, FrameKind[name], name)
 })
 
-t.test('every request comes back as it was', async t => {
+t.test('every request round-trips', async t => {
   for (const name of names) {
     for (const request of requests[name]) {
       const w = new FrameWriter()
@@ -42,7 +42,7 @@ t.test('every request comes back as it was', async t => {
   }
 })
 
-t.test('every response comes back as it was', async t => {
+t.test('every response round-trips', async t => {
   for (const name of names) {
     for (const response of responses[name]) {
       const w = new FrameWriter()
@@ -56,7 +56,7 @@ t.test('every response comes back as it was', async t => {
   }
 })
 
-t.test('every error comes back as it was, as the answer to any RPC', async t => {
+t.test('every error round-trips, as the response to any RPC', async t => {
   for (const error of errors) {
     for (const name of ['RawGet', 'RawScan', 'GetMembers', 'RawPut'] as const) {
       const w = new FrameWriter()
@@ -68,7 +68,7 @@ t.test('every error comes back as it was, as the answer to any RPC', async t => 
   }
 })
 
-t.test('control frames and raft come back as they were', async t => {
+t.test('control frames and Raft messages round-trip', async t => {
   const w = new FrameWriter()
   const hello = { protocolVersion: 1, clusterId: 2n ** 63n, role: 'store', nodeId: 4 } as const
   encodeHello(hello, w)

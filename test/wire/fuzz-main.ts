@@ -1,6 +1,6 @@
 /** npm run fuzz -- [--count 1e7] [--live 1e6] [--seed N]: frames to the decoder, then to a server that lives, half of them before Hello. */
 import { parseArgs } from 'node:util'
-import { besiege } from '../transport/siege.js'
+import { besiege } from '../transport/live-fuzz.js'
 import { fuzz } from './fuzz.js'
 
 const { values } = parseArgs({ options: { count: { type: 'string', default: '1e7' }, live: { type: 'string', default: '1e6' }, seed: { type: 'string' } } })

@@ -15,7 +15,7 @@ async function until(what: string, isSo: () => Promise<boolean>): Promise<void> 
   throw new Error(`${what}: not within two minutes`)
 }
 
-t.test('status, burials and removals by hand', async t => {
+t.test('status, manual tombstones and manual removals', async t => {
   const playground = serve(t, ['playground', '--json', '--pd-port', '0', ...patientElections], { cwd: folder(t) })
   const ready = await playground.line as unknown as Ready
   t.teardown(() => { for (const pid of ready.pids) if (isRunning(pid)) process.kill(pid, 'SIGKILL') })

@@ -40,7 +40,7 @@ t.test('kv txn: one line, a file, and what fails is rolled back', async t => {
   t.match(lines, [{ key: 'a', value: '1' }, { commitTs: /\d+/ }, { key: 'a', value: null }, { key: 'c', value: '1' }])
 })
 
-t.test('ctl mvcc tells lock, commits and values; ctl lock tells whose locks there are', async t => {
+t.test('ctl mvcc shows the lock, commits and values; ctl lock shows the owners of locks', async t => {
   const txn = client.begin({ pessimistic: true })
   await txn.getForUpdate('row')
   await client.transact(other => { other.put('seen', 'x'.repeat(1_100)) })
@@ -54,7 +54,7 @@ t.test('ctl mvcc tells lock, commits and values; ctl lock tells whose locks ther
   t.same(JSON.parse((await run('ctl', 'lock', '--json')).out), { locks: [], waits: [] })
 })
 
-t.test('ctl lock: who waits for whom, since when, on which key', async t => {
+t.test('ctl lock shows the waiter, the holder, the key and the duration', async t => {
   const holder = client.begin({ pessimistic: true })
   await holder.getForUpdate('hot')
   const waiting = Array.from({ length: 7 }, () => client.begin({ pessimistic: true, timeoutMs: 100_000 }))

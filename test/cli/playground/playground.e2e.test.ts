@@ -103,7 +103,7 @@ async function retried(run: () => Promise<Run>): Promise<Run> {
   return first.code === 3 ? await run() : first
 }
 
-t.test('nodes by hand: PD after the store, TERM, a kill in the bootstrap, two on one folder', async t => {
+t.test('manual nodes: PD starts after the store, SIGTERM, a kill during bootstrap, two nodes on one folder', async t => {
   const dir = folder(t)
   const store = serve(t, ['store', '--addr', '127.0.0.1:0', '--status-addr', '127.0.0.1:0', '--pd', '127.0.0.1:1', '--data-dir', join(dir, 's'), '--json'])
   await until('it waits', () => store.text.err.includes('store.waits-for-pd'))
@@ -142,7 +142,7 @@ t.test('stores that start together are numbered in order, however late the last 
   for (const store of stores) store.signal('SIGKILL')
 })
 
-t.test('a stop that waits for an heir; a second signal ends it at once', async t => {
+t.test('a stop waits for a leader transfer, and a second signal ends it at once', async t => {
   const cwd = folder(t)
   // Neither its leadership nor its patience ends by itself.
   const settings = ['--set', 'raftstore.raft-election-timeout-ticks=1000', '--set', 'server.graceful-shutdown-timeout=10m']

@@ -69,7 +69,7 @@ t.test('everything but regions survives a restart; regions come back with heartb
   t.same(world.errors, [])
 })
 
-t.test('a PD that has come back older than it was is told so by a store, and ends before it gives a timestamp twice', async t => {
+t.test('a store detects a PD that was restored to an older state, which exits before it repeats a timestamp', async t => {
   const world = new World(7)
   const group = new Group(world, 1)
   group.startAll()
@@ -85,7 +85,7 @@ t.test('a PD that has come back older than it was is told so by a store, and end
   t.equal(ask(group.members[0]!.node!.server.handlers, 'Tso', { count: 1 }).result?.ok, false)
 })
 
-t.test('two stores that swapped places are told how to swap back, and to empty nothing', async t => {
+t.test('two stores that swapped addresses get advice to swap back, not to wipe their data', async t => {
   const world = new World(8)
   const group = new Group(world, 1)
   group.startAll()
@@ -206,7 +206,7 @@ t.test('replicas: a learner joins, is promoted, until there are three', async t 
   t.equal(!stranger.ok && stranger.error.kind, 'InvalidArgument')
 })
 
-t.test('three members: one leads, the others say who; a killed leader is replaced soon and nothing is lost',
+t.test('three members: one leads, the others redirect; a killed leader is replaced soon and nothing is lost',
   async t => {
   const world = new World(6)
   const group = new Group(world, 3, { compactEntries: 30, compactKeepEntries: 5 })
@@ -272,7 +272,7 @@ t.test('a raft snapshot that was lost on its way is sent again', async t => {
   t.same(world.errors, [])
 })
 
-t.test('who hears its leader again waits for it as long as anybody, however often links flap', async t => {
+t.test('a follower that reconnects to its leader waits a full election timeout, however often links flap', async t => {
   for (let seed = 1; seed <= 20; seed++) {
     const world = new World(seed)
     const group = new Group(world, 3)
@@ -298,7 +298,7 @@ t.test('who hears its leader again waits for it as long as anybody, however ofte
   }
 })
 
-t.test('what no member could have sent changes nothing, and ends nobody', async t => {
+t.test('an impossible Raft message changes nothing and stops no member', async t => {
   const world = new World(71)
   const group = new Group(world, 3)
   group.startAll()

@@ -47,7 +47,7 @@ t.test('one member becomes five, and five become another one; clients and stores
   t.pass('a store that is given the address of pd-1 alone')
 }))
 
-t.test('a removed member is not needed again, whoever loses power right then', async t => {
+t.test('a removed member is not needed again, whichever member loses power at that moment', async t => {
   for (let seed = 1; seed <= 10; seed++) {
     await play(t, { members: 2, stores: 0, seed }, async c => {
       await c.pd.removeMember(2)
@@ -59,7 +59,7 @@ t.test('a removed member is not needed again, whoever loses power right then', a
   }
 })
 
-t.test('a member that is removed before raft has reached it ends, also when the founders are gone', t => play(t, { members: 1, stores: 0 }, async c => {
+t.test('a member removed before Raft reached it exits, also when the founders are gone', t => play(t, { members: 1, stores: 0 }, async c => {
   await c.startMember('pd-2')
   await votes(c, 'pd-2')
   const { memberId } = await c.startMember('pd-3')
@@ -163,7 +163,7 @@ t.test('a member that was away follows a leader that joined meanwhile', t => pla
   t.ok(await votes(c, 'pd-4') < 5_000)
 }))
 
-t.test('what cannot be done to members is refused with the reason, and changes nothing', t => play(t, { members: 3, stores: 1 }, async c => {
+t.test('an impossible membership change is refused with the reason, and changes nothing', t => play(t, { members: 3, stores: 1 }, async c => {
   await c.sleep(1_000)
   await c.pd.transferPdLeader(1)
   t.match(await refusalOf(c.pd.removeMember(9)), /no member 9; it has 1 \(pd-1\), 2/)
@@ -276,7 +276,7 @@ t.test('a sole member goes on routing while its disk hangs', t => play(t, { memb
   t.equal((await c.routes()).length, 1)
 }))
 
-t.test('each figure of the cluster is told by one member, and none of a buried store', t => play(t, { members: 3, stores: 4 }, async c => {
+t.test('each cluster metric is reported by one member, and none for a tombstone store', t => play(t, { members: 3, stores: 4 }, async c => {
   const own = /^pd_(is_leader|has_lease|raft_|disk_|region_sync_)/
   const scrape = (): [string, number][] => [...c.members.values()].flatMap(node => Object.entries(pdMetrics(node))).filter(([name]) => !own.test(name))
   const buried = (await c.pd.getStores()).at(-1)!

@@ -80,7 +80,7 @@ t.test('a column that makes no sense is refused', async t => {
   t.same([step(5), step(5), step(4), step(6.5), { ...step(7), ms: 1 }].map(one => history.add(HeatColumn.of(one, []))), [true, false, false, false, false])
 })
 
-t.test('the heat map lives without the hot scheduler: heat stays with its keys over a move and a split, and ends with the load', async t => {
+t.test('the heat map works without the hot scheduler: heat stays with its keys over a move and a split, and ends with the load', async t => {
   const model = filled(3)
   const region = model.regions[1]!
   const keys = { start: keyText(keyOf(region.start)), end: keyText(keyOf(region.end)) }

@@ -45,7 +45,7 @@ class Cluster {
   }
 }
 
-t.test('the digest of a store confirms all regions that it leads; without it they grow old', async t => {
+t.test('a store\'s digest confirms all regions that it leads; without it they become stale', async t => {
   const cluster = new Cluster()
   const both = cluster.ids.slice(0, 2)
   const leader = (): { leader: PeerRef | undefined; ageMs: number } => {
@@ -61,7 +61,7 @@ t.test('the digest of a store confirms all regions that it leads; without it the
   t.ok(leader().ageMs >= 60_000, `${leader().ageMs} ms`)
 })
 
-t.test('PD that knows something else says so, and the store tells it of all again', async t => {
+t.test('PD reports a digest mismatch, and the store resends all its regions', async t => {
   const cluster = new Cluster()
   t.equal(cluster.report(1).knowsAll, false, 'a new leader of PD has heard of no leader')
   t.equal(cluster.report(1, [cluster.whole(1)]).knowsAll, true)
@@ -69,7 +69,7 @@ t.test('PD that knows something else says so, and the store tells it of all agai
   t.equal(cluster.report(2, [cluster.whole(2)]).knowsAll, true)
 })
 
-t.test('what a silent region needs comes with the answer to its store', async t => {
+t.test('operators for a silent region come with the response to its store', async t => {
   const cluster = new Cluster()
   cluster.report(1, [cluster.whole(1)])
   cluster.runFor(20_000, cluster.ids.slice(0, 2), () => { t.same(cluster.report(1).operators, [], 'there is no third store') })

@@ -21,7 +21,7 @@ t.test('a handful of regions stays where it is', async t => {
   t.same(model.movesIn(rounds(3, 10) * minute), [])
 })
 
-t.test('leaders that somebody has placed stay for the cooldown', async t => {
+t.test('manually placed leaders stay for the cooldown', async t => {
   const model = new Model(3)
   model.fill(30, at => [...model.first.slice(1 + at % 2), ...model.first.slice(0, 1 + at % 2)])
   model.run(200)
@@ -142,7 +142,7 @@ t.test('new leaders of PD with stores slow to report: what is not known moves no
   t.same(model.groups.moves, [])
 })
 
-t.test('schedulers look at no region of an even cluster, and at few under a rule that nobody can meet', async t => {
+t.test('schedulers inspect no region of a balanced cluster, and few under a rule that cannot be met', async t => {
   const model = new Model(['a', 'b', 'c'])
   model.fill(3_000, evenly(model.first))
   const { tree, dispatch } = model.pd.leadership

@@ -62,7 +62,7 @@ t.test('under a Zipf load a new store gets its share of leaders and data, and al
   t.ok(spreadOf(model.leaders) <= 0.1 && spreadOf(model.replicas) <= 0.1, `${model.leaders.join()} of ${model.replicas.join()}`)
 })
 
-t.test('the hot list lives without its scheduler: heat follows the leader, is not doubled by a split, and goes', async t => {
+t.test('the hot list works without its scheduler: heat follows the leader, is not doubled by a split, and expires', async t => {
   const model = new Model(3)
   model.steer('remove', 'balance-hot-region')
   model.fill(3, evenly(model.first))
@@ -117,7 +117,7 @@ t.test('an eviction for slowness ends with its scheduler', async t => {
   t.same(model.leaders, [10, 10, 10])
 })
 
-t.test('where all disks are slow, or one tells nonsense, nobody is evicted', async t => {
+t.test('no store is evicted if all disks are slow, or if one reports impossible values', async t => {
   for (const latencies of [[60, 50, 40], [60, 50, 1], [Number.NaN, 1, 1], [-5, 1, 1], [60, 0, 0]]) {
     const model = new Model(3)
     model.fill(30, evenly(model.first))

@@ -56,7 +56,7 @@ class Model {
   }
 }
 
-t.test('a small region goes to the smaller neighbour, some at a time, and nobody is in two merges', t => {
+t.test('a small region merges into the smaller neighbour, a few at a time, and no region is in two merges', t => {
   const model = new Model()
   model.tell(...side([1, 90], [2, 10], [3, 60], [4, 0], [5, 20], [6, 300]))
   t.same(model.patrol(), [], 'PD has just begun to lead')
@@ -80,7 +80,7 @@ t.test('what was split stays as it is for split-merge-interval', t => {
   t.end()
 })
 
-t.test('a busy region neither goes nor takes another, so what load has cut stays cut', t => {
+t.test('a busy region is neither the source nor the target of a merge, so load splits last', t => {
   const model = new Model()
   model.tell(...side([1, 1], [2, 1]))
   model.requests.set(2, 1_500)
@@ -91,7 +91,7 @@ t.test('a busy region neither goes nor takes another, so what load has cut stays
   t.end()
 })
 
-t.test('a merge is given up when its region is cut, loses a replica, or its neighbour needs something', t => {
+t.test('a merge is cancelled when its region splits or loses a replica, or its neighbour needs an operator', t => {
   const [small, large] = side([1, 10], [2, 100]) as [Shape, Shape]
   const spoilt: Record<string, (model: Model) => void> = {
     'the neighbour is another one': model => { model.tell({ ...small, end: 'k05', version: 7 }) },
@@ -122,7 +122,7 @@ t.test('replicas go to where those of the neighbour are, and then the regions ar
   t.end()
 })
 
-t.test('who cannot, and why', t => {
+t.test('each obstacle to a merge is reported', t => {
   const [one, two, three] = side([1, 10], [2, 490], [3, 10]).map(recordOf)
   t.match(validateMerge(one!, three, noRules), /is not adjacent to/)
   t.match(validateMerge(one!, undefined, noRules), /does not know/)

@@ -94,7 +94,7 @@ t.test('a removal that leaves no quorum is refused, and carried out by force', a
   cluster.hear([c])
 })
 
-t.test('force carries out what costs the quorum, and the leader hears that it was meant', async t => {
+t.test('a forced operator may cost the quorum, and the leader receives the force flag', async t => {
   const cluster = new Cluster(3)
   const [a, b] = cluster.stores as [number, number, number]
   cluster.silence([a, b])
@@ -120,7 +120,7 @@ t.test('replicas that have not caught up do not count, and do not get to vote or
   t.equal(cluster.add('promoteLearner', learner), 'ok')
 })
 
-t.test('nonsense is refused by name', async t => {
+t.test('invalid operators are refused with a reason', async t => {
   const cluster = new Cluster(4)
   const [a, b, , d] = cluster.stores as [number, number, number, number]
   t.match(cluster.add('addLearner', peer(0, 77_777)), /there is no store 77777/)
@@ -150,7 +150,7 @@ t.test('nonsense is refused by name', async t => {
     epoch: { confVer: 0, version: 0 }, keys: [] } }).ok, false)
 })
 
-t.test('several replicas change at once, if all know how, and those who vote then can go on alone', async t => {
+t.test('several replicas change at once if all stores support it, and the new voters have a quorum', async t => {
   const cluster = new Cluster(5)
   const [a, b, c, d, e] = cluster.stores as [number, number, number, number, number]
   const [first, second, third] = cluster.peers as [PeerRef, PeerRef, PeerRef]
@@ -173,7 +173,7 @@ t.test('several replicas change at once, if all know how, and those who vote the
   t.match(cluster.replace([gone(first)]), /another membership change is under way/)
 })
 
-t.test('a store that dies between two wishes counts as what it is by then', async t => {
+t.test('a store that dies between two operators counts as dead for the second', async t => {
   const cluster = new Cluster(4)
   const [a, , c] = cluster.stores as [number, number, number, number]
   t.equal(cluster.add('transferLeader', cluster.peers[2]!), 'ok')
@@ -184,7 +184,7 @@ t.test('a store that dies between two wishes counts as what it is by then', asyn
   t.match(cluster.add('removePeer', cluster.peers[0]!), /lose its quorum/)
 })
 
-t.test('a wish that became dangerous before it was carried out is withdrawn', async t => {
+t.test('an operator that became unsafe before it ran is cancelled', async t => {
   const cluster = new Cluster(3)
   const [a, b] = cluster.stores as [number, number, number]
   t.equal(cluster.add('removePeer', cluster.peers[1]!), 'ok')
@@ -192,7 +192,7 @@ t.test('a wish that became dangerous before it was carried out is withdrawn', as
   t.same(cluster.beat({}), [])
 })
 
-t.test('a burial that loses replicas says which regions lose what, and asks for force', async t => {
+t.test('tombstoning a store with replicas lists what each region loses, and needs force', async t => {
   const cluster = new Cluster(3)
   const [a, b, c] = cluster.stores as [number, number, number]
   t.match(cluster.bury(c, false), /must be offline/)
@@ -210,7 +210,7 @@ t.test('a burial that loses replicas says which regions lose what, and asks for 
   t.equal(mustOk(cluster.group, 'GetStores', {}).stores.find(one => one.storeId === a)?.state, 'tombstone')
 })
 
-t.test('PD that has not all regions have reported cannot say what a store holds', async t => {
+t.test('PD cannot say what a store holds until all regions have reported', async t => {
   const cluster = new Cluster(4)
   const d = cluster.stores[3]!
   cluster.offline(d)

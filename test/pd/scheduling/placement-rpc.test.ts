@@ -95,7 +95,7 @@ t.test('rules are set, obeyed, checked, and outlive leaders of PD; then one is t
   t.same(cluster.group.world.errors, [])
 })
 
-t.test('a store is somewhere else from now on, and the rules are judged by that at once', async t => {
+t.test('a store\'s new labels apply to the rules at once', async t => {
   const cluster = new Cluster(5, 1)
   cluster.set(threeZones)
   cluster.beat()

@@ -20,7 +20,7 @@ t.test('a replica moves for balance only where the region is spread as well as b
   t.equal(moveRefusal(region, peer(13, 3), to(2), stores, config), 'store 2 has a replica already')
 })
 
-t.test('who leads votes', async t => {
+t.test('a leader is always a voter', async t => {
   t.equal(leaderRefusal(region, peer(12, 2)), undefined)
   t.equal(leaderRefusal(region, peer(13, 3)), 'peer 13 is not a voter')
 })

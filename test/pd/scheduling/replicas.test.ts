@@ -190,7 +190,7 @@ t.test('operators end as done, void or late, and manual ones go first', async t 
   t.equal(operators.size, 0)
 })
 
-t.test('an operator of several steps goes on by what the region reports, and each step asks with the epoch of its turn', async t => {
+t.test('an operator with several steps advances by the region\'s reports, and each step uses the current epoch', async t => {
   const operators = new Operators({ operatorTimeoutMs: 1_000, replicaScheduleLimit: 1 })
   const [first, second, third] = [peer(1, 1), peer(2, 2), peer(3, 3)]
   const record = (confVer: number, peers: PeerRef[], more: Parameters<typeof beat>[0] = {}): RegionRecord =>

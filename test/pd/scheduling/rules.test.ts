@@ -79,7 +79,7 @@ t.test('rules hold by key range; groups and rules that override leave out what s
   t.same(layout.bordersIn('', '', 1), [m])
 })
 
-t.test('a region is cut where other rules begin, and then each part goes its way', async t => {
+t.test('a region is split where other rules begin, and each part follows its rules', async t => {
   const rules = layoutOf(stateOf(rule('mine', { start_key: hex('m'), override: true })))
   const region = new RegionModel(peersOf('1 2 3'), () => true)
   const step = checkReplicas(region.record(), storesOf([at(1, 'a'), at(2, 'b'), at(3, 'c')]), { ...defaultPdConfig, rules }, emptyContext)
@@ -142,7 +142,7 @@ t.test('all of a region moves to another zone without ever having fewer than thr
   }
 })
 
-t.test('learners for good, beside voters; who votes and shall only learn is told to', async t => {
+t.test('permanent learners beside voters; a voter that should be a learner is demoted', async t => {
   const rules = layoutOf(stateOf(rule('default', { count: 3, ...inDc('a', 'b', 'c') }), rule('reports', { role: 'learner', ...inDc('far') })))
   const stores = [at(1, 'a'), at(2, 'b'), at(3, 'c'), at(4, 'far')]
   const region = new RegionModel(peersOf('1 2 3'), () => true)
@@ -151,13 +151,13 @@ t.test('learners for good, beside voters; who votes and shall only learn is told
   t.same(play(voting, stores, rules), ['1! 2 3 4l', 'none: all replicas are in place'])
 })
 
-t.test('voters stand apart, not just replicas: a learner and a voter change parts', async t => {
+t.test('voters are isolated, not just replicas: a learner and a voter swap roles', async t => {
   const rules = layoutOf(stateOf(rule('default', { count: 3, location_labels: ['dc'] }), rule('reports', { role: 'learner' })))
   const region = new RegionModel(peersOf('1 2 3 4l'), () => true)
   t.same(play(region, [at(1, 'a'), at(2, 'b'), at(3, 'a'), at(4, 'c')], rules), ['1! 2 3l 4', 'none: all replicas are in place'])
 })
 
-t.test('no place is shared where the isolation level forbids it, rather a replica less; and what is nowhere has a reason', async t => {
+t.test('the isolation level is kept even at the cost of a replica, and a missing replica has a reason', async t => {
   const rules = layoutOf(stateOf(rule('default', { count: 3, location_labels: ['dc'], isolation_level: 'dc' })))
   const two = [at(1, 'a'), at(2, 'b'), at(3, 'b')]
   t.same(play(new RegionModel(peersOf('1 2'), () => true), two, rules), ['none: no healthy store in another dc is without a replica'])
@@ -174,7 +174,7 @@ t.test('the only store of the wanted data centre is emptied: leaders go at once,
   t.same(play(region, stores, rules), ['1 2! 3', 'none: no healthy store with dc in dc1 is without a replica'])
 })
 
-t.test('PD\'s JSON comes back as it was; what is wrong is told all at once, with what is allowed', async t => {
+t.test('PD\'s JSON round-trips, and all errors are reported at once with the allowed values', async t => {
   const json = [{
     group_id: 'pd', group_index: 2, group_override: true, rules: [{
       group_id: 'pd', id: 'b', start_key: '', end_key: '', role: 'voter', is_witness: false, count: 1,

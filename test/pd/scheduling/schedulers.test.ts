@@ -147,7 +147,7 @@ t.test('shuffles and random merges go on until they are removed, and keep three 
   t.equal(model.groups.leastVoters, 3)
 })
 
-t.test('each wrong wish is refused with what is allowed, and changes nothing', async t => {
+t.test('each invalid scheduler request is refused with the allowed values, and changes nothing', async t => {
   const model = new Model(3)
   model.steer('add', 'evict-leader-1')
   model.steer('add', 'scatter-range-a', { start: Uint8Array.of(0, 0x80), end: Uint8Array.of(0xff) })

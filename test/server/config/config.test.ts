@@ -20,7 +20,7 @@ function mistakesOf(schema: Schema, input: ConfigInput): readonly ConfigMistake[
   return loaded.ok ? [] : loaded.mistakes
 }
 
-t.test('nothing given: the defaults of the rooms are in force', async t => {
+t.test('without settings, the defaults of the modules apply', async t => {
   const store = loadConfig(storeSchema, { flags: {} })
   t.ok(store.ok)
   if (store.ok) t.strictSame(storeSettings(store.values).raft, defaultStoreConfig)
@@ -56,7 +56,7 @@ t.test('every wrong kind of value is refused, by file and by flag, with its plac
   t.strictSame(flagged.map(one => one.where).sort(), ['--addr', '--labels', '--log-level'])
 })
 
-t.test('what strangers may hold is configuration, of stores and of PD', async t => {
+t.test('limits for unauthenticated clients are configurable, on stores and on PD', async t => {
   const store = loadConfig(storeSchema, fileOf('server.answer-memory = "32MiB"\nserver.unfinished-frame-timeout = "5s"\nserver.sockets = "ws"'))
   if (store.ok) {
     t.match(storeSettings(store.values), { budgets: { answerBytesMax: 32 << 20, unfinishedMsMax: 5_000 }, connections: { sockets: 'ws' } })
@@ -126,7 +126,7 @@ t.test('flags win over the file, programs over both; labels of a table are one v
   t.equal(loaded.values.all()['server.graceful-shutdown-timeout'], '20s')
 })
 
-t.test('whatever the schema lets through, the rooms accept', async t => {
+t.test('the modules accept whatever the schema accepts', async t => {
   const ticks = fc.integer({ min: 1, max: 40 })
   fc.assert(fc.property(fc.integer({ min: 1, max: 400 }), ticks, ticks, ticks, fc.integer({ min: 1, max: 4_000 }), (tick, beat, election, guard, lease) => {
     const loaded = loadConfig(storeSchema, {

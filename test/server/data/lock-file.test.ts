@@ -7,7 +7,7 @@ import { LockFile } from '../../../src/server/data/lock-file.js'
 
 const inUse = { code: 'dataDirInUse' }
 
-t.test('a folder is taken as long as its owner lives, whatever stands in the file', t => {
+t.test('a folder is locked as long as its owner runs, whatever the file contains', t => {
   const folder = mkdtempSync(join(tmpdir(), 'karst-lock-'))
   t.teardown(() => { rmSync(folder, { recursive: true, force: true }) })
   const path = join(folder, 'LOCK')
@@ -24,7 +24,7 @@ t.test('a folder is taken as long as its owner lives, whatever stands in the fil
   t.end()
 })
 
-t.test('the lock of a killed process is free at once, also while nobody has asked how it ended', async t => {
+t.test('the lock of a killed process is free at once, also while it is a zombie', async t => {
   const folder = mkdtempSync(join(tmpdir(), 'karst-lock-'))
   t.teardown(() => { rmSync(folder, { recursive: true, force: true }) })
   const path = join(folder, 'LOCK')

@@ -164,7 +164,7 @@ t.test('pieces make one answer, and one that fails breaks it', async t => {
   await t.rejects(fetch(`http://${address}/broken`).then(answer => answer.text()))
 })
 
-t.test('who pipelines endless answers and reads none holds a bounded number of pieces, and keeps no administrator out', async t => {
+t.test('a client that pipelines endless responses without reading holds bounded memory, and blocks no administrator', async t => {
   const body = new Uint8Array(1 << 20)
   const asked = { first: 0, all: 0 }
   const address = await servePage(t, ({ path, cursor }) => {

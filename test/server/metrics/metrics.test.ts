@@ -25,7 +25,7 @@ t.test('every HELP line of a store and of PD is a sentence, not its name again',
   t.match(pd, /karst_pd_operator_events_total\{kind="addLearner",outcome="done",[^}]*\} \d/)
 })
 
-t.test('a figure that is told no more is gone', async t => {
+t.test('a metric that is no longer reported disappears', async t => {
   const metrics = new NodeMetrics({})
   let figures: Record<string, number> = { pd_regions: 3, 'x_total{kind="a"}': 1 }
   metrics.add(() => figures)

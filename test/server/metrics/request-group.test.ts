@@ -45,7 +45,7 @@ t.test('each has its own latency, and counts in the stages', async t => {
   })
 })
 
-t.test('whoever differs in anything, or comes late, has a trace of his own', async t => {
+t.test('a request that differs or comes late has its own trace', async t => {
   const door = new Endpoint()
   const differences: Partial<RequestContext>[] = [
     { regionId: regionId(2) }, { peerId: peerId(2) }, { timeoutMs: 2 }, { epoch: { confVer: 2, version: 1 } },

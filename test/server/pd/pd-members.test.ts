@@ -88,7 +88,7 @@ async function until(what: string, condition: () => boolean): Promise<void> {
   throw new Error(`waited in vain: ${what}`)
 }
 
-t.test('a member whose folder is lost does not come back as its old self; the command that it is told replaces it', async t => {
+t.test('a member that lost its folder cannot rejoin under its old identity; the suggested command replaces it', async t => {
   const members = await Members.create(t, 3)
   await members.startAll()
   const { pd } = members.connection(t, ['pd-1', 'pd-3'])
@@ -136,7 +136,7 @@ t.test('a member whose folder is lost does not come back as its old self; the co
   await t.rejects(members.start(lost), { code: 'memberRefused' }, 'a new id has one bearer as well')
 })
 
-t.test('a new member may live elsewhere and come by --join; it waits until it is let in', async t => {
+t.test('a new member may have another address and use --join; it waits until it is added', async t => {
   const members = await Members.create(t, 3)
   await members.startAll()
   const { pd } = members.connection(t)
@@ -158,7 +158,7 @@ t.test('a new member may live elsewhere and come by --join; it waits until it is
   t.same(members.fatal, [])
 })
 
-t.test('a copy of the folder of a member that answers does not start; when that one is gone, it does', async t => {
+t.test('a copy of a running member\'s folder does not start until that member is gone', async t => {
   const members = await Members.create(t, 1)
   const first = await members.start('pd-1')
   const copy = join(members.folder, 'copy')
@@ -174,7 +174,7 @@ t.test('a copy of the folder of a member that answers does not start; when that 
   await members.start('pd-1', elsewhere)
 })
 
-t.test('a member with an empty folder takes no part before every other one was heard', async t => {
+t.test('a member with an empty folder takes no part until every other member has responded', async t => {
   const members = await Members.create(t, 3)
   const started = ['pd-1', 'pd-2'].map(name => members.start(name))
   await new Promise(resolve => { setTimeout(resolve, 1_500) })

@@ -49,7 +49,7 @@ async function place(c: Cluster, key: string, stores: readonly number[]): Promis
     .map(peer => peer.role === 'voter' ? c.nameOf(peer.storeId) : '').sort().join() === values.join())
 }
 
-t.test('two of four are lost while a snapshot is under way: holes are listed, and the dead touch nothing', t =>
+t.test('two of four stores are lost during a snapshot: holes are listed, and the failed stores change nothing', t =>
   play(t, shapeOf(4, { store: { snapshotBytesPerSecond: 20_000, snapshotChunkBytes: 4_000 } }), async c => {
     await c.split('h', 'p')
     await c.sleep(1_000)
@@ -99,7 +99,7 @@ t.test('a majority that was only cut off comes back with a leader and later writ
   t.equal(await rows(c), 'a1')
 }))
 
-t.test('a survivor that missed splits gives the keys that nobody else has, and no others', t => play(t, shapeOf(4), async c => {
+t.test('a survivor that missed splits supplies only the keys that no other replica has', t => play(t, shapeOf(4), async c => {
   await c.sleep(1_000)
   await place(c, 'a', [1, 2, 3])
   await put(c, 'ahp', '1')

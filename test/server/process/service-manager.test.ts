@@ -44,7 +44,7 @@ function stayAwake(t: Test): void {
   t.teardown(() => { clearInterval(timer) })
 }
 
-t.test('datagrams reach a socket by its path and by its abstract name; where nobody listens is said', async t => {
+t.test('datagrams reach a socket by its path and by its abstract name; a missing listener is reported', async t => {
   const dir = folder(t)
   for (const address of [join(dir, 'notify'), `@karst-test-${process.pid}`]) {
     const socket = await listenNotify(t, address)
@@ -54,12 +54,12 @@ t.test('datagrams reach a socket by its path and by its abstract name; where nob
   for (const address of ['', '/', 'relative', join(dir, 'nobody'), '@nobody-here', `/${'x'.repeat(300)}`]) t.not(notify(address, 'READY=1'), 0, address)
 })
 
-t.test('without NOTIFY_SOCKET there is nobody to tell', async t => {
+t.test('without NOTIFY_SOCKET nothing is sent', async t => {
   t.equal(await openServiceManager(noLog, {}), undefined)
   t.equal(await openServiceManager(noLog, { WATCHDOG_USEC: '1000000' }), undefined)
 })
 
-t.test('ready is a node that serves, and a socket that was full hears it later', async t => {
+t.test('READY is sent when the node serves, and again later if the socket was full', async t => {
   stayAwake(t)
   const { manager, node, world, heard, beats } = painted(4 * beatMs)
   manager.watch(node)
@@ -87,7 +87,7 @@ t.test('ready is a node that serves, and a socket that was full hears it later',
   t.match(heard.at(-1), /^STOPPING=1\nSTATUS=serves\nEXTEND_TIMEOUT_USEC/)
 })
 
-t.test('a log whose disk does not answer silences the watchdog, and says so; when it answers, life goes on', async t => {
+t.test('a hung log disk stops the watchdog messages and is reported; they resume when the disk does', async t => {
   stayAwake(t)
   const { manager, node, world, heard, beats } = painted(4 * beatMs)
   Object.assign(node, { isServing: true, statusLine: 'serves' })

@@ -103,7 +103,7 @@ t.test('a folder belongs to one node of one kind', async t => {
   t.pass('the lock of a process that is gone is taken over')
 })
 
-t.test('who a store is survives, in log, engine and file', async t => {
+t.test('a store\'s identity persists in its log, engine and file', async t => {
   const dir = join(folder(t), 's')
   const sizes = { blockCacheBytes: 1 << 20, memtableBytes: 4 << 20, backgroundJobs: 1, logSegmentBytes: 1 << 20 }
   const open = (): ReturnType<typeof openStoreOnDisk> => openStoreOnDisk(dir, sizes, error => { throw error })
@@ -177,7 +177,7 @@ t.test('a store whose log, data or file is gone, or of another store, does not s
   t.pass('the folders themselves are as they were')
 })
 
-t.test('a cluster keeps its API version: a store of another one is refused, also in its next life', async t => {
+t.test('a cluster keeps its API version: a store with another one is refused, also after a restart', async t => {
   const bare = { 'storage.api-version': 1 }
   const cluster = await start(t, { storeConfig: { ...quick, ...secretFile(), ...bare } })
   const dataDir = folder(t)
@@ -189,7 +189,7 @@ t.test('a cluster keeps its API version: a store of another one is refused, also
   await refused(t, next.start(), 'clusterMismatch', /started with storage.api-version = 1 and storage.enable-ttl = true/)
 })
 
-t.test('a store of another cluster is told so, in words', async t => {
+t.test('a store of another cluster is refused with a message', async t => {
   const dataDir = folder(t)
   const [left, right] = await Promise.all([start(t, { dataDir }), start(t)])
   await left.stopStore(0)
@@ -208,7 +208,7 @@ t.test('two nodes on one folder; a taken address', async t => {
   await t.rejects(openLogOnDisk('pd', join(dataDir, 'store-1'), {}), { code: 'dataDirForeign' })
 })
 
-t.test('a tombstone does not come back, and one that runs ends', async t => {
+t.test('a tombstone store cannot restart, and a running one exits', async t => {
   const dataDir = folder(t)
   const cluster = await start(t, { dataDir, stores: 1 })
   const { pd } = cluster.connection()
@@ -246,7 +246,7 @@ async function wayTo(t: Test, from: number, to: number): Promise<{ cut(): void }
   return { cut }
 }
 
-t.test('a copy of a folder does not take over from a store that answers; when that is gone, it does', async t => {
+t.test('a copy of a running store\'s folder does not take over until that store is gone', async t => {
   const dataDir = folder(t)
   const cluster = await start(t, { dataDir, stores: 1 })
   const first = lone(t, join(dataDir, 'a'), cluster.pdAddresses)
@@ -259,7 +259,7 @@ t.test('a copy of a folder does not take over from a store that answers; when th
   t.equal(moved.node.storeId, first.node.storeId)
 })
 
-t.test('other stores tell an older process of the newer one, also when it hears nothing of PD', async t => {
+t.test('other stores notify an older incarnation of the newer one, also when it cannot reach PD', async t => {
   const dataDir = folder(t)
   const cluster = await start(t, { dataDir, stores: 2 })
   const [own = 0, seen = 0] = await loopbackPorts([0, 0])
@@ -281,7 +281,7 @@ t.test('other stores tell an older process of the newer one, also when it hears 
   t.match(await first.fatal, { name: 'StartupError', code: 'storeRefused', message: /started again since.*Remove this folder/ })
 })
 
-t.test('of two processes on copies of one folder one bears the store, the other ends, and its folder is refused from then on', async t => {
+t.test('of two processes on copies of one folder, one serves the store; the other exits, and its folder is then refused', async t => {
   const dataDir = folder(t)
   const cluster = await start(t, { dataDir, stores: 1 })
   const first = lone(t, join(dataDir, 'a'), cluster.pdAddresses, unreachable)
@@ -303,7 +303,7 @@ t.test('of two processes on copies of one folder one bears the store, the other 
   t.equal(again.node.storeId, id)
 })
 
-t.test('a second store on the address of a living one is refused', async t => {
+t.test('a second store on the address of a running one is refused', async t => {
   const dataDir = folder(t)
   const cluster = await start(t, { dataDir })
   const { address } = cluster.stores[0]!
@@ -338,7 +338,7 @@ t.test('a bootstrap that is cut off at any point is carried on', async t => {
   t.notMatch(readFileSync(join(dataDir, 'STORE.json'), 'utf8'), /bootstrap/, 'the intent is cleared')
 })
 
-t.test('who comes back with an intent when somebody was faster joins', async t => {
+t.test('a store that restarts with a bootstrap intent joins if another store bootstrapped first', async t => {
   const dir = folder(t)
   const cluster = await start(t, { stores: 0 })
   await t.rejects(lone(t, join(dir, 'slow'), cluster.pdAddresses, {}, ['join.after-identity=throw']).node.start())

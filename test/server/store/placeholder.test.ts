@@ -21,7 +21,7 @@ const hasFallocate = ((): boolean => {
   }
 })()
 
-t.test('made where there is room, given back when there is none, made again when there is', async t => {
+t.test('the placeholder is created when there is space, deleted when there is none, and created again', async t => {
   const dir = folder(t)
   const path = join(dir, 'space_placeholder_file')
   const space = (availableBytes: number): { capacityBytes: number; availableBytes: number } => ({ capacityBytes: 1e12, availableBytes })
@@ -50,7 +50,7 @@ t.test('made where there is room, given back when there is none, made again when
   t.notOk(existsSync(path), 'a start on a full disk gives back what an earlier life made')
 })
 
-t.test('a leader refuses what a majority has no room for, and lets deletes through', async t => {
+t.test('a leader refuses writes that a majority has no space for, and accepts deletes', async t => {
   const watch = new DiskWatch(storeId(1), 10 * mib)
   const of = region({ peers: [peer(11, 1), peer(12, 2), peer(13, 3), peer(14, 4, 'learner')] })
   const put = new BatchWriter()

@@ -52,7 +52,7 @@ t.test('generations of rows that expire leave no space taken, on any replica', a
   t.equal(Buffer.from((await raw.get('stays'))!).toString(), 'here')
 })
 
-t.test('deleted rows give their space back, and PD hears of the new size, though nothing is written afterwards', async t => {
+t.test('deleted rows free their space, and PD receives the new size without further writes', async t => {
   const folder = mkdtempSync(join(tmpdir(), 'karst-space-'))
   const storeConfig = { ...settings, 'raftstore.pd-heartbeat-tick-interval': '300ms', 'coprocessor.region-split-size': '16MiB' }
   const cluster = await startCluster({ dataDir: folder, storeConfig, timeoutMs: 120_000 })

@@ -116,7 +116,7 @@ t.test('the digest of all regions leaves with the last of them, as it is then', 
   t.equal(beats.length, 4)
 })
 
-t.test('a young store asks often; when another one is new, PD hears of regions again', async t => {
+t.test('a new store polls PD often; when another store joins, regions are reported again', async t => {
   const world = new World()
   const { adapter, reports } = world
   adapter.storeHeartbeat(stats)

@@ -133,7 +133,7 @@ t.test('all writes of a store together have a budget of bytes', t => {
   t.end()
 })
 
-t.test('a snapshot is of what the engine has, even when that is more than it has told', t => {
+t.test('a snapshot has all that the engine has, even writes that the engine has not yet confirmed', t => {
   const cluster = new StoreCluster(3, 3, { logGcCountLimit: 3, idleFlushMs: 200 })
   const leader = leaderOf(cluster)
   const away = cluster.machines.find(machine => machine !== leader)!
@@ -201,7 +201,7 @@ t.test('a delete of a range and a condition under it make two entries, and no ke
   t.end()
 })
 
-t.test('the engine has a batch before it says so, and the next one at once: what is visible never goes back', t => {
+t.test('the engine applies batches before it confirms them, and the visible state never goes back', t => {
   const told: (() => void)[] = []
   let isBusy = true
   const engine = { tryWrite: () => !isBusy, submit: (_batch: Uint8Array, done: () => void) => { told.push(done) }, write: () => {} }

@@ -54,7 +54,7 @@ function startWith(t: Test, config = quick, seed = 1): StoreCluster {
   return cluster
 }
 
-t.test('expired rows go from every replica, in bounded entries of plain deletes; what lives stays', async t => {
+t.test('expired rows are deleted from every replica, in bounded entries of plain deletes; live rows stay', async t => {
   const cluster = startWith(t)
   mustPutAll(cluster, many('r-short', 5_000, 5))
   mustPutAll(cluster, many('r-long', 300, 5_000))
@@ -79,7 +79,7 @@ t.test('expired rows go from every replica, in bounded entries of plain deletes;
   }
 })
 
-t.test('a region without rows that end is not read, and its log rests', async t => {
+t.test('a region without TTLs is not scanned, and its log does not grow', async t => {
   const cluster = startWith(t)
   mustPutAll(cluster, many('r', 500, 0))
   mustPutAll(cluster, many('r-few', 20, 1))
@@ -116,7 +116,7 @@ t.test('many expired rows are compacted away, although they are few of the bytes
   t.ok(compactions().length > 0)
 })
 
-t.test('a full disk takes no writes, and still gets its room back', async t => {
+t.test('a full disk refuses writes, and expiry still frees its space', async t => {
   const cluster = startWith(t, { ...quick, reserveDiskBytes: 10_000 })
   mustPutAll(cluster, many('r', 200, 3))
   cluster.availableBytes = 9_000
@@ -196,7 +196,7 @@ t.test('a clock that steps ahead deletes nothing before there was time to set it
   for (const machine of cluster.machines) t.same(keysOf(machine), [], 'and in the end they go')
 })
 
-t.test('replicas whose clocks differ stay equal, and whoever asked a clock of its own at apply would be found out', async t => {
+t.test('replicas with different clocks stay equal, and the test would detect a local clock read during apply', async t => {
   const run = (evaluatorOf: StoreCluster['evaluatorOf']): string => {
     const cluster = new StoreCluster(3, 1, { ...quick, ttlCheckMs: 300 })
     cluster.evaluatorOf = evaluatorOf
@@ -227,7 +227,7 @@ t.test('replicas whose clocks differ stay equal, and whoever asked a clock of it
   t.equal(run(ownClock), 'replicas are equal at every applied index')
 })
 
-t.test('any mix of writes, splits, transfers, crashes and sweeps: what lives is there, replicas are equal', async t => {
+t.test('after any mix of writes, splits, transfers, crashes and sweeps, live rows exist and replicas are equal', async t => {
   let swept = 0
   for (let seed = 1; seed <= 6; seed++) {
     const { below } = dice(seed)

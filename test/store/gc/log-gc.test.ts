@@ -176,7 +176,7 @@ t.test('a region that could not be cut is left alone until something has changed
   t.end()
 })
 
-t.test('entries stay as long as raft has not heard that they are applied, wherever the engine is', t => {
+t.test('entries stay until Raft knows that they are applied, however far the engine is', t => {
   const store = manyRegions(1)
   store.append(1, 300)
   store.flush()

@@ -1,7 +1,7 @@
 import t from 'tap'
 import { play } from '../../pd/cluster-kit.js'
 
-t.test('a store whose disk hangs gives its regions away, without PD, says so and ends', t => play(t, { members: 1, stores: 3 }, async c => {
+t.test('a store whose disk hangs transfers its leaders without PD, reports it and exits', t => play(t, { members: 1, stores: 3 }, async c => {
   await c.split('h', 'p')
   const client = c.client()
   const end = c.load(round => client.raw.put('a', `${round}`, { retryUndetermined: true, timeoutMs: 20_000 }), 500)

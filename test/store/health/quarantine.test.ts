@@ -60,7 +60,7 @@ t.test('the alarm for a damaged file stays until the engine has removed it', t =
   t.end()
 })
 
-t.test('a leader that cannot read what a condition asks for gives way; its replica is reported, replaced and whole again', t => {
+t.test('a leader that cannot read a condition\'s row steps down; its replica is reported and rebuilt', t => {
   const { cluster, leader } = start(3)
   const id = regionId(cluster.at('x'))
   const old = cluster.region(id).peers.find(peer => peer.storeId === leader.id)!

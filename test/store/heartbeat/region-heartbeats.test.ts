@@ -17,7 +17,7 @@ function quietCluster(): StoreCluster {
   return cluster
 }
 
-t.test('a region in which nothing happens is not told again; one that is written to is, and no other', t => {
+t.test('an idle region is not reported again; only one with writes is', t => {
   const cluster = quietCluster()
   cluster.world.runFor(20 * intervalMs)
   t.same(cluster.told, [])
@@ -28,7 +28,7 @@ t.test('a region in which nothing happens is not told again; one that is written
   t.end()
 })
 
-t.test('a PD that knows something else hears of all of them, and a new leader of PD before it asks', t => {
+t.test('all regions are resent after a digest mismatch, and to a new PD leader before it asks', t => {
   const cluster = quietCluster()
   const all = [...cluster.beats.keys()].sort()
   for (const machine of cluster.machines) machine.store!.onPdForgot()
@@ -41,7 +41,7 @@ t.test('a PD that knows something else hears of all of them, and a new leader of
   t.end()
 })
 
-t.test('of many regions a new leader of PD hears the latest news at once, and the rest by and by; one that knows none hears all', t => {
+t.test('a new PD leader gets the latest changes at once and other regions gradually; one without any regions gets all', t => {
   const cluster = new StoreCluster(1)
   cluster.bootstrap(1)
   for (let at = 100; at < 299; at++) cluster.mustSplit(`k${at}`)
@@ -62,7 +62,7 @@ t.test('of many regions a new leader of PD hears the latest news at once, and th
   t.end()
 })
 
-t.test('a replica that is down is told of until it is back', t => {
+t.test('a replica that is down is reported until it is back', t => {
   const cluster = quietCluster()
   const leader = cluster.elect()
   const away = cluster.machines.find(machine => machine !== leader)!

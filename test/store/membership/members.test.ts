@@ -10,7 +10,7 @@ import type { Machine } from '../kit.js'
 
 const onStore = (region: Region, store: number): PeerRef => region.peers.find(one => one.storeId === store)!
 
-t.test('who is removed hears of it when those who stay cannot forget it any more', t => {
+t.test('a removed peer is notified only once the remaining peers have made its removal durable', t => {
   for (let seed = 1; seed <= 5; seed++) {
     const cluster = new StoreCluster(2, seed)
     cluster.bootstrap(2)
@@ -33,7 +33,7 @@ t.test('who is removed hears of it when those who stay cannot forget it any more
   t.end()
 })
 
-t.test('no voter goes while another has just died: whose votes are left has to answer first', t => {
+t.test('no voter is removed just after another has died: the remaining voters must respond first', t => {
   for (let seed = 1; seed <= 5; seed++) {
     const cluster = new StoreCluster(3, seed)
     cluster.bootstrap(3)
@@ -55,7 +55,7 @@ t.test('no voter goes while another has just died: whose votes are left has to a
   t.end()
 })
 
-t.test('a newcomer stays, though PD has not heard of it yet, also after a restart', t => {
+t.test('a new peer stays although PD does not know it yet, also after a restart', t => {
   for (const isRestarted of [false, true]) {
     const cluster = new StoreCluster(4, 1, { peerStaleMs: 1_000 })
     cluster.bootstrap(3)
@@ -132,7 +132,7 @@ t.test('several voters are replaced at once: the region goes through one joint c
   t.end()
 })
 
-t.test('a leader that is demoted hands over first: to a voter that stays, or to one that comes where nobody stays', t => {
+t.test('a demoted leader first transfers to a remaining voter, or to an incoming one if none remains', t => {
   const some = withLearners(4, 3)
   const leader = some.elect()
   const term = some.term(leader)

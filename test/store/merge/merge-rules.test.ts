@@ -28,7 +28,7 @@ const prepare = entry(9, encodePrepareMerge({ target: regionId(1), epoch: target
 const frozen = apply(source, prepare)
 const commit = entry(20, encodeCommitMerge({ source: regionId(2), prepare }, target.region.epoch, 1_000))
 
-t.test('the target takes the source, with its range and a version above both', t => {
+t.test('the target absorbs the source, with its range and a version above both', t => {
   t.same(frozen.region.epoch, { confVer: 4, version: 6 })
   t.ok(takes(target, commit))
   t.ok(isAttempt(frozen, commit))
@@ -41,7 +41,7 @@ t.test('the target takes the source, with its range and a version above both', t
   t.end()
 })
 
-t.test('who has the frozen region without its log can write the entry that froze it', t => {
+t.test('a replica with the merging region but without its log can rebuild the PrepareMerge entry', t => {
   t.same(prepareOf(frozen.merge.merging!, frozen.region.epoch), prepare)
   t.end()
 })
@@ -63,7 +63,7 @@ t.test('whatever ends the epoch of the target makes the commit void; only then i
   t.end()
 })
 
-t.test('a region that is frozen, or about to be taken, takes nobody', t => {
+t.test('a region that is the source of a merge cannot be a target', t => {
   const other = shaped(3, '', 'a', { confVer: 1, version: 9 })
   const freeze = entry(4, encodePrepareMerge({ target: regionId(2), epoch: frozen.region.epoch }, other.region.epoch, 0))
   const taking = entry(10, encodeCommitMerge({ source: regionId(3), prepare: freeze }, frozen.region.epoch, 0))
@@ -72,7 +72,7 @@ t.test('a region that is frozen, or about to be taken, takes nobody', t => {
   t.end()
 })
 
-t.test('descendants remember who was taken, and by whom; of what they have forgotten they know that they have', t => {
+t.test('descendants remember which region was merged into which, and know when that history is incomplete', t => {
   const grown = apply(target, commit, frozen)
   const child = { region: grown.region, merge: inheritedFacts(grown.merge) }
   t.equal(mergeOutcome(frozen.merge.merging!, regionId(2), child), 'taken')

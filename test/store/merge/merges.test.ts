@@ -36,7 +36,7 @@ function mustMerge(cluster: StoreCluster, source: Region, target: Region): void 
   if (!isDone) throw new Error(`no merge: ${cluster.fatal.join('; ')}`)
 }
 
-t.test('either neighbour takes the other, with all its rows, and both sides go on as one', t => {
+t.test('either neighbour absorbs the other with all its rows, and the merged region serves both ranges', t => {
   for (const isLeftTaken of [true, false]) {
     const { cluster, left, right } = halves(3, isLeftTaken ? 1 : 2)
     const [source, target] = isLeftTaken ? [left, right] : [right, left]
@@ -53,7 +53,7 @@ t.test('either neighbour takes the other, with all its rows, and both sides go o
   t.end()
 })
 
-t.test('what was merged is cut and merged again, over restarts of everybody', t => {
+t.test('a merged region is split and merged again, across restarts of all stores', t => {
   const { cluster, left, right } = halves(3, 3)
   mustMerge(cluster, left, right)
   for (let round = 0; round < 4; round++) {
@@ -129,7 +129,7 @@ t.test('a replica that was away during the merge gets it by entry, or by raft sn
   t.end()
 })
 
-t.test('a target that is cut meanwhile takes nobody: the source is rolled back on all replicas, and merged again', t => {
+t.test('a split of the target cancels the merge: the source is rolled back on all replicas, and merged again', t => {
   const { cluster, left, right } = halves(3, 8)
   const leader = cluster.elect(right.regionId)
   const epochs = (id: number): string[] => cluster.machines.map(({ store }) => JSON.stringify(store!.peers(regionId(id))[0]?.region.epoch))

@@ -27,7 +27,7 @@ function streaming(): Streaming {
   return stores
 }
 
-t.test('single writes are told at once; of a stream only the last waits, for a heartbeat', async t => {
+t.test('the commit of a single write is sent at once; in a stream only the last commit waits, for a heartbeat', async t => {
   t.ok(new Streaming(3).puts(10) >= 20)
   const stores = streaming()
   t.ok(stores.puts(100) < 20)

@@ -29,7 +29,7 @@ function sleeping(t: Test, regions = keys): StoreCluster {
 
 const terms = (cluster: StoreCluster): number[] => cluster.machines[0]!.store!.peers(0).map(({ term }) => term)
 
-t.test('a region that nobody uses costs nothing, sends nothing, and is there when it is asked', t => {
+t.test('an idle region costs nothing, sends nothing, and serves the next request', t => {
   const cluster = sleeping(t)
   const before = terms(cluster)
   const [ticks, messages] = [figure(cluster, 'store_region_ticks_total'), figure(cluster, 'raft_messages_sent_total')]
@@ -49,7 +49,7 @@ t.test('a region that nobody uses costs nothing, sends nothing, and is there whe
   t.end()
 })
 
-t.test('who reads a sleeping region gets what is newest, from a leader that a majority has confirmed', t => {
+t.test('a read of a hibernated region gets the newest value, from a leader that a majority has confirmed', t => {
   const cluster = sleeping(t, [])
   const old = cluster.elect()
   // Behind its back somebody else is elected: it cannot know, and may not answer.
@@ -100,7 +100,7 @@ t.test('broken connections alone change no leader', t => {
   t.end()
 })
 
-t.test('who campaigns among sleepers is heard by all, and by the leader first', t => {
+t.test('a campaign in a hibernated region reaches all peers, and the leader first', t => {
   const cluster = sleeping(t, [])
   const leader = cluster.elect()
   const [loud, other] = cluster.machines.filter(machine => machine !== leader) as [Machine, Machine]

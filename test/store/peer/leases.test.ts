@@ -14,7 +14,7 @@ const envelope = (id: number, from: number, to: number, fields: MessageFields): 
   message: message({ ...fields, from, to }),
 })
 
-t.test('what a peer said to a leader before the split that makes it holds for the peer that the split makes', t => {
+t.test('a vote guard from before a split holds for the peer that the split creates', t => {
   const cluster = new StoreCluster(3)
   cluster.bootstrap(3, { startKey: utf8('a'), endKey: utf8('z') })
   cluster.mustPut('b', '1')
@@ -59,7 +59,7 @@ function silence(cluster: StoreCluster, leader: number, follower: number, ms: nu
   return asked
 }
 
-t.test('a leader that is heard ends the hurry after a restart or a broken link: it may be late later', t => {
+t.test('a leader\'s message cancels the early campaign after a restart or a broken link', t => {
   for (const seed of [1, 2, 3]) {
     const cluster = new StoreCluster(3, seed, { electionTicksMin: 15 })
     cluster.bootstrap(3)
@@ -79,7 +79,7 @@ t.test('a leader that is heard ends the hurry after a restart or a broken link: 
   t.end()
 })
 
-t.test('who hears no leader after its link broke campaigns when the vote guard is over, not after the election timeout', t => {
+t.test('a follower whose link to the leader broke campaigns when the vote guard ends, not after the election timeout', t => {
   for (const seed of [1, 2, 3]) {
     const cluster = new StoreCluster(3, seed)
     cluster.bootstrap(3)
@@ -126,7 +126,7 @@ t.test('a transfer whose outcome is open is not refused with an error that says 
   t.end()
 })
 
-t.test('a leader that has handed over says so; who has no voter to hand over to says that', t => {
+t.test('a leader reports a completed transfer, or that it has no voter to transfer to', t => {
   const cluster = new StoreCluster(4)
   cluster.bootstrap(3)
   const leader = cluster.elect()

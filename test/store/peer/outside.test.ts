@@ -14,7 +14,7 @@ const envelope = (region: number, from: number, to: number, fields: MessageField
   message: message({ from, to, ...fields }),
 })
 
-t.test('what ended all three stores ends none, and each of them starts again', t => {
+t.test('messages that once crashed all three stores crash none, and each store can restart', t => {
   const cluster = new StoreCluster(3)
   cluster.bootstrap(3)
   cluster.mustPut('a', '1')

@@ -69,7 +69,7 @@ t.test('deposed and elected again, a leader answers what it proposed in both ter
   t.end()
 })
 
-t.test('what nobody will ever tell is undetermined', t => {
+t.test('a proposal whose outcome cannot be learned is undetermined', t => {
   const { told, add, giveUp, ledger } = watched()
   add('a', 8, 5)
   t.equal(ledger.count, 1)

@@ -31,7 +31,7 @@ t.test('each is visited in the tick in which it is due, and in no other', t => {
   t.end()
 })
 
-t.test('who is planned again when something happens is visited sooner; who was put off is not visited before', t => {
+t.test('a peer that is rescheduled by an event is visited sooner; a postponed one is not visited early', t => {
   const table = new Timetable<One>()
   const woken = new One(Infinity)
   const hurried = new One(60)
@@ -48,7 +48,7 @@ t.test('who is planned again when something happens is visited sooner; who was p
   t.end()
 })
 
-t.test('regions that nobody uses cost a fraction of their ticks, and are there when they are asked', t => {
+t.test('idle regions cost a fraction of their ticks, and serve the next request', t => {
   const cluster = new StoreCluster(3, 1, { electionTicksMin: 15 })
   cluster.bootstrap(3)
   const keys = Array.from({ length: 20 }, (_, at) => `k${at + 10}`)

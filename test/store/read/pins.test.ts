@@ -80,7 +80,7 @@ t.test('a pinned state stays as it was while others write, until its reader lets
   t.end()
 })
 
-t.test('who takes longer than his request may is let go and hears that he is late; who gets on may go on', t => {
+t.test('a pin expires with its request\'s timeout, and its reader gets an error; a reader that makes progress keeps it', t => {
   const { cluster, leader } = oneLeader()
   const view = viewOf(cluster, leader, 3_000)
   const [forgotten, busy] = [pinned(view), pinned(view)]
@@ -97,7 +97,7 @@ t.test('who takes longer than his request may is let go and hears that he is lat
   t.end()
 })
 
-t.test('a replica is buried under its readers: they hear so, and none gets less than there was', t => {
+t.test('readers of a destroyed replica get an error, never a partial result', t => {
   const { cluster, leader } = oneLeader()
   const view = viewOf(cluster, leader)
   const pin = pinned(view)
@@ -117,7 +117,7 @@ t.test('a replica is buried under its readers: they hear so, and none gets less 
   t.end()
 })
 
-t.test('an answer that was on its way when its rows went is none', async t => {
+t.test('a response is discarded if its rows were deleted while it was read', async t => {
   const { env, pins, take } = bare()
   const pin = take({})
   const answers: Result<unknown, StorageError>[] = []
@@ -131,7 +131,7 @@ t.test('an answer that was on its way when its rows went is none', async t => {
   for (const answer of answers) t.match(answer, { ok: false, error: { refusal: { kind: 'StaleCommand' } } })
 })
 
-t.test('who lets rows of a range go sends away those who read there, and nobody else; or waits until they are done', t => {
+t.test('deleting a range cancels only the readers of that range, or waits for them', t => {
   const { pins, take } = bare()
   const between = (start: string, end: string) => ({ start: utf8(start), end: end === '' ? emptyBytes : utf8(end) })
   const [left, right] = [take({ range: between('a', 'm') }), take({ range: between('m', '') })]
@@ -149,7 +149,7 @@ t.test('who lets rows of a range go sends away those who read there, and nobody 
   t.end()
 })
 
-t.test('old versions may go below the oldest timestamp that somebody reads at, and who reads below that hears so', t => {
+t.test('versions below the oldest pinned timestamp may be collected, and a read below it gets an error', t => {
   const { pins, take } = bare()
   t.equal(pins.oldestReadTs, undefined)
   const [old, young, raw] = [take({ readTs: ts(50n) }), take({ readTs: ts(70n) }), take({})]
@@ -163,7 +163,7 @@ t.test('old versions may go below the oldest timestamp that somebody reads at, a
   t.end()
 })
 
-t.test('states that are held are bounded in number', t => {
+t.test('the number of pins is bounded', t => {
   const { pins, take } = bare()
   const held = Array.from({ length: storeLimits.pinsMax }, () => take({}))
   t.match(pins.take(region, logIndex(7), {}), { ok: false, error: { kind: 'ServerIsBusy', reason: /too many/ } })

@@ -57,7 +57,7 @@ t.test('a snapshot that its sender gave up takes no place from the next one of t
   t.end()
 })
 
-t.test('a sender that lies loses its snapshot, and each of its calls is answered', t => {
+t.test('a sender of invalid data loses its snapshot, and each of its calls gets a response', t => {
   const firstRefusal = (keys: readonly number[], { freeBytes = Infinity, crcError = 0 } = {}): ServerError | undefined => {
     const runs: (() => void)[] = []
     const store = receiver(1, runs, freeBytes)

@@ -113,7 +113,7 @@ t.test('power lost at each step of an installation: the replica has its old rows
   t.end()
 })
 
-t.test('a replica that comes costs one flush, those that go share theirs, and a successor does not wait for that', t => {
+t.test('a new replica costs one flush, removed ones share theirs, and a successor does not wait for that', t => {
   const stores = new Stores(4)
   const keys = names('k', 8)
   fill(stores, keys)
@@ -133,7 +133,7 @@ t.test('a replica that comes costs one flush, those that go share theirs, and a 
   t.end()
 })
 
-t.test('rows that belong to nobody do not become part of a new replica', t => {
+t.test('leftover rows do not become part of a new replica', t => {
   const stores = new Stores(4)
   const left = stores.splitOff('m')
   stores.addLearner(1, 4)

@@ -54,7 +54,7 @@ t.test('the log of the leader has it, a majority has it, readers see it', t => {
   t.end()
 })
 
-t.test('what another leader has never heard of was proposed, and no more', t => {
+t.test('an entry that the next leader never received reaches only the proposed stage', t => {
   const { cluster, leader } = oneLeader()
   cluster.isolate(leader.id)
   const { told } = write(cluster, leader, 'k')
@@ -66,7 +66,7 @@ t.test('what another leader has never heard of was proposed, and no more', t => 
   t.end()
 })
 
-t.test('what a split makes void is not told to be committed, although a majority has its entry', t => {
+t.test('an entry that a split voids is not reported as committed, although a majority has it', t => {
   const { cluster, leader } = oneLeader()
   cluster.isolate(leader.id)
   const split: string[] = []

@@ -29,7 +29,7 @@ class Setup {
   }
 }
 
-t.test('the wait that would close a circle is refused, and hears the way back to itself', t => {
+t.test('a wait that would close a cycle is refused, with the wait chain', t => {
   const setup = new Setup()
   t.equal(setup.report(1, [wait(1, 2), wait(2, 3)]), '')
   t.equal(setup.report(2, [wait(9, 3), wait(3, 1)]), '1: 1>2 2>3')
@@ -39,7 +39,7 @@ t.test('the wait that would close a circle is refused, and hears the way back to
   t.end()
 })
 
-t.test('it believes whom it has heard everything of, lately', t => {
+t.test('the detector trusts only stores with a recent, complete report', t => {
   const setup = new Setup()
   t.equal(setup.report(1, [wait(1, 2)], { isAll: false }), 'StaleCommand', 'a part is nothing')
   t.equal(setup.report(1, [wait(1, 2)]), '')
@@ -52,7 +52,7 @@ t.test('it believes whom it has heard everything of, lately', t => {
   t.end()
 })
 
-t.test('it is one for as long as it leads the region in which keys begin', t => {
+t.test('a store is the detector as long as it leads the first region', t => {
   const setup = new Setup()
   setup.report(1, [wait(1, 2)])
   setup.detector.onSplit([region(8, ''), region(7, 'm')])
@@ -66,7 +66,7 @@ t.test('it is one for as long as it leads the region in which keys begin', t => 
   t.end()
 })
 
-t.test('a store tells one thing at a time, and everything again when an answer is lost', async t => {
+t.test('a store sends one report at a time, and a full one when a response is lost', async t => {
   const env = new FakeEnv()
   const said: Requests['ReportWaits'][] = []
   let answer: (result: RpcResult<'ReportWaits'> | undefined) => void = () => {}

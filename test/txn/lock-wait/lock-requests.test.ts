@@ -11,7 +11,7 @@ import type { WaitReports } from '../../../src/txn/lock-wait/wait-reports.js'
 import type { Requests } from '../../../src/wire/messages.js'
 import { FakeEnv } from '../../rawkv/fake-store.js'
 
-t.test('queues: the longest first, who is next first, and a wait goes on while its client asks again', async t => {
+t.test('queues are listed longest first, in grant order, and a wait continues across its client\'s retries', async t => {
   const env = new FakeEnv()
   const waits = new LockWaits(env)
   const wait = (startTs: number, row: string, forMs = 1_000): void => {
@@ -38,7 +38,7 @@ t.test('queues: the longest first, who is next first, and a wait goes on while i
   await env.advance(4_000)
 })
 
-t.test('who asks to wait for seven weeks has given its place back within half a minute', t => {
+t.test('a request to wait for seven weeks releases its slot within half a minute', t => {
   let nowMs = 0
   const timers: { readonly atMs: number; readonly run: () => void }[] = []
   const env = {

@@ -73,7 +73,7 @@ t.test('from caches at once, from the disk later, and the same', async t => {
   folder.remove()
 })
 
-t.test('old versions that went while a read was under way: who looks below them hears so, who looks above does not', async t => {
+t.test('if versions are collected during a read, a read below them gets an error and one above does not', async t => {
   const engine = new MemEngine({ defer: run => { setImmediate(run) } })
   const pins = new Pins({ env: new FakeEnv(), engine })
   const { view } = viewOf(engine, pins)

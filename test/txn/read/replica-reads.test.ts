@@ -27,7 +27,7 @@ function write(stores: TxnStores, name: string, value: string): Ts {
   return commitTs
 }
 
-t.test('a follower answers what was acknowledged before, also when it has not heard of it yet', t => {
+t.test('a follower returns earlier acknowledged writes, also when it has not received them yet', t => {
   const stores = new TxnStores()
   write(stores, 'row', 'first')
   write(stores, 'row', 'second')
@@ -52,7 +52,7 @@ t.test('no commit is calculated at or below the timestamp of a follower\'s read 
   t.end()
 })
 
-t.test('a lock that only the leader knows is in the way of a follower\'s read, but for one who knows what becomes of it', t => {
+t.test('an in-memory lock on the leader blocks a follower read, unless the reader knows its outcome', t => {
   const stores = new TxnStores()
   const { cluster } = stores
   write(stores, 'other', 'value')
@@ -73,7 +73,7 @@ t.test('a lock that only the leader knows is in the way of a follower\'s read, b
   t.end()
 })
 
-t.test('who knows that a lock is committed reads its value, where the follower has only the lock', t => {
+t.test('a reader that knows a lock is committed gets its value, where the follower has only the lock', t => {
   const stores = new TxnStores()
   const startTs = stores.now()
   stores.must('KvPrewrite', stores.prewriteOf(startTs, [put('row', 'new')]))
@@ -83,7 +83,7 @@ t.test('who knows that a lock is committed reads its value, where the follower h
   t.end()
 })
 
-t.test('a follower that cannot hear its leader says so in time, and one that is far behind at once', t => {
+t.test('a follower that cannot reach its leader fails the read in time, and one that is far behind at once', t => {
   const stores = new TxnStores()
   const { cluster } = stores
   write(stores, 'row', 'value')
@@ -131,7 +131,7 @@ t.test('a deposed leader that does not know it yet lets no follower read the pas
   t.end()
 })
 
-t.test('a region that was cut meanwhile is told to the client', t => {
+t.test('a region that was split meanwhile is reported to the client', t => {
   const stores = new TxnStores()
   const { cluster } = stores
   write(stores, 'row', 'value')

@@ -94,7 +94,7 @@ t.test('a lock holds back what was committed since it began, and not what was be
   t.end()
 })
 
-t.test('a lock that comes while PD\'s word is on its way holds back what comes after that word', t => {
+t.test('a lock that arrives while a timestamp request is in flight holds back what follows that timestamp', t => {
   const stores = new TxnStores()
   const { cluster } = stores
   write(stores, 'row', '0')
@@ -114,7 +114,7 @@ t.test('a lock that comes while PD\'s word is on its way holds back what comes a
   t.end()
 })
 
-t.test('a leader that was deposed and hears nothing closes nothing: others may have committed meanwhile', t => {
+t.test('an isolated, deposed leader does not advance the safe timestamp: others may have committed meanwhile', t => {
   const stores = new TxnStores()
   const { cluster } = stores
   write(stores, 'row', 'one')
@@ -157,7 +157,7 @@ t.test('regions that are cut, and led by others, go on: nothing goes back', t =>
   t.end()
 })
 
-t.test('an idle region costs no word of its own', t => {
+t.test('an idle region costs no message of its own', t => {
   const stores = new TxnStores()
   const { cluster } = stores
   for (const at of ['b', 'c', 'd', 'e', 'f']) cluster.mustSplit(at)
@@ -197,7 +197,7 @@ t.test('a leader that has not applied its own split shows nothing old of the key
   t.end()
 })
 
-t.test('a leader is doubted as often as it speaks, also by who has heard from its successor', t => {
+t.test('a deposed leader is disputed in every round, also by a store that follows its successor', t => {
   const safe = new SafeTs({ termOf: () => term(7) })
   const tell = (from: number, sequence: number, inTerm: number): unknown => safe.learn({
     sequence, isAll: sequence === 1, closedTs: tsZero,

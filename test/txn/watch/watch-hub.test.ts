@@ -50,7 +50,7 @@ function write(stores: TxnStores, name: string, value: string): Ts {
   return commitTs
 }
 
-t.test('who waits is told within 20 ms of a commit; a quiet second ends with how far all is known', t => {
+t.test('a waiting watcher gets a commit within 20 ms; after a quiet second it gets the resolved timestamp', t => {
   const stores = new TxnStores()
   const { world } = stores.cluster
   const from = stores.now()
@@ -87,7 +87,7 @@ t.test('an open transaction holds back what was committed since it began, and is
   t.end()
 })
 
-t.test('whoever comes from long ago, or after the leader has changed, is told the same', t => {
+t.test('a watcher that starts in the past, or after a leader change, gets the same changes', t => {
   const stores = new TxnStores()
   const from = stores.now()
   const values = Array.from({ length: 30 }, (_, at) => `${at % 3 === 0 ? 'x'.repeat(400) : ''}${at}`)
@@ -101,7 +101,7 @@ t.test('whoever comes from long ago, or after the leader has changed, is told th
   t.end()
 })
 
-t.test('a split or another leader is told to those who wait, at once', t => {
+t.test('waiting watchers are notified at once of a split or a new leader', t => {
   for (const event of ['split', 'transfer'] as const) {
     const stores = new TxnStores()
     const { cluster } = stores
@@ -153,7 +153,7 @@ t.test('behind a commit comes the very next timestamp, once, though the region i
   t.end()
 })
 
-t.test('below the safe point nothing is told; exactly at it all is', t => {
+t.test('a watch below the safe point is refused; one exactly at it gets all changes', t => {
   const stores = new TxnStores()
   write(stores, 'row', 'old')
   const safePoint = stores.now()
@@ -166,7 +166,7 @@ t.test('below the safe point nothing is told; exactly at it all is', t => {
   t.end()
 })
 
-t.test('two hundred come from the past at once behind a transaction that fits in no memory: each hears all, and it is read for all together', t => {
+t.test('two hundred watchers resume behind a transaction that exceeds memory: each gets all of it, from one shared read', t => {
   const stores = new TxnStores()
   const { world } = stores.cluster
   const from = stores.now()
@@ -202,7 +202,7 @@ t.test('two hundred come from the past at once behind a transaction that fits in
   t.end()
 })
 
-t.test('what was committed between two questions, or behind a lock before anybody watched, is told within 20 ms as well', t => {
+t.test('commits between two polls, or behind a lock that is older than the watch, also arrive within 20 ms', t => {
   const stores = new TxnStores()
   const { next } = stores.answerOf(watch(stores, stores.now()))
   write(stores, 'row', 'between')
@@ -233,7 +233,7 @@ t.test('a deposed leader does not move its mark by what its successor calls safe
   t.end()
 })
 
-t.test('questions that wait have a bound', t => {
+t.test('the number of waiting polls is bounded', t => {
   const stores = new TxnStores()
   const { next } = stores.answerOf(watch(stores, stores.now()))
   const refused = Array.from({ length: 65_540 }, () => watch(stores, next, { waitMs: 100 })).filter(({ result }) => result !== undefined)

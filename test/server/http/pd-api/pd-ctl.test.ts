@@ -295,4 +295,4 @@ session('region label rules', 3, async (ctl, cluster) => {
   await ctl('(all)', 'GET config/region-label/rules', none)
 })
 
-t.test('every route was asked', async t => { t.same([...unasked].map(({ method, path }) => `${method} ${path}`), []) })
+t.test('every route was requested', async t => { t.same([...unasked].map(({ method, path }) => `${method} ${path}`), []) })

@@ -5,7 +5,7 @@ import { hex, http, informed } from './kit.js'
 
 const all = Object.values(routes).flat()
 
-t.test('a wrong path or value is told what is allowed, and changes nothing', t => play(t, { members: 1, stores: 3 }, async cluster => {
+t.test('a wrong path or value gets the allowed values, and changes nothing', t => play(t, { members: 1, stores: 3 }, async cluster => {
   await cluster.split('m')
   await cluster.sleep(6_000)
   await informed(cluster)

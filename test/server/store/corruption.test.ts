@@ -134,7 +134,7 @@ async function mustHaveAll(t: Test, { connection }: Running, groups: readonly st
   }
 }
 
-t.test('a condition that meets a rotten block on one store, then on the next: each replica is built anew from the others', async t => {
+t.test('a conditional write meets a corrupt block on one store, then on the next: each replica is rebuilt from the others', async t => {
   const running = await start(t, { stores: 3 })
   const { cluster, connection, fatal, events } = running
   const { raw } = connection.client
@@ -166,7 +166,7 @@ t.test('a condition that meets a rotten block on one store, then on the next: ea
   t.same(fatal, [], 'no process ended')
 })
 
-t.test('the only copy of a region rots: it says so, and the other regions go on, over restarts', async t => {
+t.test('the only copy of a region is corrupt: that is reported, and other regions keep working, also after restarts', async t => {
   const running = await start(t, { stores: 1 })
   const { cluster, connection, fatal, events } = running
   const { raw } = connection.client

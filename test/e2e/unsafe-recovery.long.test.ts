@@ -7,7 +7,7 @@ import { karst } from '../cli/kit.js'
 import type { Run } from '../cli/kit.js'
 import { readyMsMax, startProcesses } from './kit.js'
 
-t.test('three replicas are equal; two are lost, and the third goes on with everything', async t => {
+t.test('three replicas are equal; after two are lost, the third is recovered with all data', async t => {
   const { cluster, connection, folder } = await startProcesses(t)
   const { client } = connection
   const ctl = (...words: string[]): Promise<Run> =>

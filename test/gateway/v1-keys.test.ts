@@ -64,7 +64,7 @@ async function boundaries({ pd }: Doors, decode: (key: Uint8Array) => string): P
   return regions.map(({ region }) => `${decode(region!.startKey)}-${decode(region!.endKey)}`).join(' ')
 }
 
-t.test('raw keys and boundaries are bare', async t => {
+t.test('raw keys and boundaries have no prefix', async t => {
   const doors = await open(t, false)
   const { tikv, contextOf } = doors
   t.equal(await boundaries(doors, textOf), '-')

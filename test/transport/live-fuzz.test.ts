@@ -1,6 +1,6 @@
 import t from 'tap'
 import { seed } from '../seed.js'
-import { besiege } from './siege.js'
+import { besiege } from './live-fuzz.js'
 
 t.test(`hostile frames before and after Hello leave nothing behind (--seed=${seed} repeats; npm run fuzz does millions)`, async t => {
   const { before, after, ended } = await besiege({ seed, count: 4_000 })

@@ -34,7 +34,7 @@ t.test('a store is removing, with progress and time left, and removed only when 
   t.equal(model.groups.leastVoters, 3)
 })
 
-t.test('a living store is emptied within its own limit, however many take from it; a dead one at once', async t => {
+t.test('a live store is drained within its own limit, however many stores receive; a dead one at once', async t => {
   for (const isDead of [false, true]) {
     const model = new Model(8)
     const [leaving] = model.first

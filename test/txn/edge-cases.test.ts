@@ -6,7 +6,7 @@ import type { ReadAt } from '../../src/mvcc/read.js'
 import type { RegionStore } from '../../src/store/api.js'
 import { around, key, put, TxnStores } from './stores.js'
 
-t.test('who waits for a lock hears at once that its region is led elsewhere, or was cut', t => {
+t.test('a lock waiter gets an error at once when its region changes leader or splits', t => {
   for (const event of ['transfer', 'split'] as const) {
     const stores = new TxnStores()
     const { cluster } = stores
@@ -24,7 +24,7 @@ t.test('who waits for a lock hears at once that its region is led elsewhere, or 
   t.end()
 })
 
-t.test('a write of which nobody knows the end keeps its keys until it is visible', t => {
+t.test('a write with an unknown outcome keeps its latches until it is visible', t => {
   const stores = new TxnStores()
   const { cluster } = stores
   const [first, second] = [stores.now(), stores.now()]
@@ -57,7 +57,7 @@ t.test('so does a 1PC, whose lock is in memory: a reader meets it until its valu
   t.end()
 })
 
-t.test('a leader that has not heard of PD\'s time does a 1PC in two phases; who does not take that is asked to come again', t => {
+t.test('a leader without a timestamp from PD falls back from 1PC to two phases, or asks the client to retry', t => {
   for (const takesNoFallback of [false, true]) {
     const stores = new TxnStores()
     stores.takesNoFallback = takesNoFallback
@@ -77,7 +77,7 @@ t.test('a leader that has not heard of PD\'s time does a 1PC in two phases; who 
   t.end()
 })
 
-t.test('a write of which nobody knows the end lets go of its keys when another term leads', t => {
+t.test('a write with an unknown outcome releases its latches when another term leads', t => {
   const stores = new TxnStores()
   const { cluster } = stores
   const old = cluster.leader()!
@@ -193,7 +193,7 @@ t.test('a store that is busy for a moment keeps commands waiting; one that stays
   t.end()
 })
 
-t.test('also one that finds no room when it has decided: nobody else has decided on its keys meanwhile', t => {
+t.test('the same holds for a command that is throttled after its decision: no other has decided on its keys meanwhile', t => {
   let refusals = 0
   const crowded = (store: RegionStore): RegionStore => around(store, {
     isBusy: false,
@@ -223,7 +223,7 @@ t.test('PD leads elsewhere, by a clock that runs 39 minutes before the last one\
   t.end()
 })
 
-t.test('who has given up is not granted the lock, also when its turn comes while the rollback waits for a latch', t => {
+t.test('a cancelled waiter is not granted the lock, also when it is next while its rollback waits for a latch', t => {
   const stores = new TxnStores()
   const [holder, waiter, other] = [stores.now(), stores.now(), stores.now()]
   stores.must('KvPrewrite', stores.prewriteOf(holder, [put('row', 'v')]))
@@ -236,7 +236,7 @@ t.test('who has given up is not granted the lock, also when its turn comes while
   t.end()
 })
 
-t.test('the oldest waiter gets the lock, not who came while it was being committed', t => {
+t.test('the oldest waiter gets the lock, not a request that arrived during the commit', t => {
   const stores = new TxnStores()
   const [holder, waiter, newcomer] = [stores.now(), stores.now(), stores.now()]
   const fair = { allowLockWithConflict: true }
