@@ -11,7 +11,10 @@ import { hasCommand } from './system-packages.mjs'
 
 const moduleFolder = join(packageRoot, 'packaging/tidb')
 const tidb = 'github.com/pingcap/tidb'
-const packages = { 'tidb-server': `${tidb}/cmd/tidb-server`, dumpling: `${tidb}/dumpling/cmd/dumpling` }
+const packages = {
+  'tidb-server': `${tidb}/cmd/tidb-server`, dumpling: `${tidb}/dumpling/cmd/dumpling`, br: `${tidb}/br/cmd/br`,
+  'tidb-lightning': `${tidb}/lightning/cmd/tidb-lightning`,
+}
 /** The pinned commit is a few days younger than the branch of this release, and speaks its protocol. */
 const release = 'v8.5.0'
 const staleMark = '<stale>'
