@@ -14,7 +14,7 @@ export interface StorageOptions {
 /** S3 allows keys of 1,024 bytes, and the path of a data file has 92. */
 const prefixBytesMax = 1_024 - 92
 
-function isEndpoint(text: string): boolean {
+export function isEndpoint(text: string): boolean {
   if (!/^https?:\/\//.test(text) || !URL.canParse(text)) return false
   const { username, password, search, hash } = new URL(text)
   return username + password + search + hash === ''

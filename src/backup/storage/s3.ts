@@ -1,8 +1,9 @@
-import { createHash } from 'node:crypto'
+import { createHash, subtle } from 'node:crypto'
 import { once } from 'node:events'
 import { Readable } from 'node:stream'
+import { setImmediate as nextIteration } from 'node:timers/promises'
 import { GetObjectCommand, ListObjectsV2Command, PutObjectCommand, S3Client, S3ServiceException } from '@aws-sdk/client-s3'
-import type { ListObjectsV2CommandOutput, S3ClientConfig } from '@aws-sdk/client-s3'
+import type { ListObjectsV2CommandOutput, PutObjectCommandInput, S3ClientConfig } from '@aws-sdk/client-s3'
 import { BackupError } from '../errors.js'
 import type { BackupStorage } from './api.js'
 
@@ -10,14 +11,27 @@ export interface S3Options {
   readonly bucket: string
   /** Empty, or ending in `/`. */
   readonly prefix: string
-  /** Of a server other than AWS. Its buckets are addressed by path. */
+  /** Of a server other than AWS. */
   readonly endpoint: string | undefined
+  /** Whether that server's buckets are addressed by path. Default: true. */
+  readonly isPathStyle?: boolean
   /** Default: us-east-1, unless the credential chain is used and its profile or instance has a region. */
   readonly region: string | undefined
   /** Default: the AWS credential chain. */
   readonly credentials: S3ClientConfig['credentials'] | undefined
-  /** The time limit of one request with its retries. */
+  /** The time limit of one request with its retries. For `stream`, it starts again with each new chunk. */
   readonly retryMs: number
+  /** For written objects. An empty string leaves the bucket's default. */
+  readonly upload?: Readonly<Record<'storageClass' | 'sse' | 'sseKmsKeyId' | 'acl', string>>
+  /** A remote client chose the endpoint. Requests then have a Via header, so that a karst node never trusts them as its own machine's. */
+  readonly isOnBehalf?: boolean
+  /** What error messages tell the user to do. */
+  readonly advice?: typeof commandAdvice
+}
+
+const commandAdvice = {
+  unavailable: 'Run the command again later, or raise --timeout',
+  credentials: 'Set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE',
 }
 
 const defaultRegion = 'us-east-1'
@@ -41,14 +55,14 @@ const untilAborted: RetryStrategy = {
   recordSuccess: () => {},
 }
 
-function openClient({ endpoint, region, credentials, retryMs }: S3Options): S3Client {
+function openClient({ endpoint, region, credentials, retryMs, isPathStyle = true }: S3Options): S3Client {
   // It warns of Node versions that its later releases will not support. This release is pinned.
   process.env['AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED'] ??= 'true'
   const silenceMs = Math.ceil(Math.max(silenceMsMin, retryMs / 3))
   let found: Promise<string> | undefined
   const findRegion = (): Promise<string> => found ??= new S3Client().config.region().catch(() => defaultRegion)
   return new S3Client({
-    ...(endpoint !== undefined && { endpoint, forcePathStyle: true }), ...(credentials && { credentials }),
+    ...(endpoint !== undefined && { endpoint, forcePathStyle: isPathStyle }), ...(credentials && { credentials }),
     region: region ?? (credentials === undefined ? findRegion : defaultRegion), retryStrategy: untilAborted,
     requestHandler: { connectionTimeout: silenceMs, socketTimeout: silenceMs, httpAgent: agent, httpsAgent: agent },
     // Many other servers lack these. Uploads carry Content-MD5, and every file of a backup has a checksum of its own.
@@ -56,8 +70,31 @@ function openClient({ endpoint, region, credentials, retryMs }: S3Options): S3Cl
   })
 }
 
-/** Of one request: its time limit, why its last attempt failed, and the object that it has read. */
-interface Attempts { readonly abortSignal: AbortSignal; failure?: unknown; body?: Buffer }
+/** Of one request: its time limit, why its last attempt failed, and the credentials that it has sent. */
+interface Attempts {
+  readonly abortSignal: AbortSignal
+  readonly extendLimit: () => void
+  readonly secrets: Set<string>
+  failure?: unknown
+}
+
+interface AttemptOptions {
+  /** Added to the signed request. */
+  readonly headers: Readonly<Record<string, string>>
+  readonly consume?: (body: Readable) => Promise<void>
+}
+
+const headersOf = (args: unknown): Record<string, string> => (args as { request: { headers: Record<string, string> } }).request.headers
+
+/** Hashing a large file at once would block the event loop of a store. */
+async function md5Of(bytes: Uint8Array): Promise<string> {
+  const [hash, sliceBytes] = [createHash('md5'), 256 << 10]
+  for (let at = 0; at < bytes.length; at += sliceBytes) {
+    if (at > 0) await nextIteration()
+    hash.update(bytes.subarray(at, at + sliceBytes))
+  }
+  return hash.digest('base64')
+}
 
 const lastName = (key = ''): string => key.split('/').findLast(part => part !== '') ?? ''
 const statusOf = (error: unknown): number | undefined => (error as Partial<S3ServiceException>).$metadata?.httpStatusCode
@@ -69,20 +106,23 @@ function reasonOf(error: unknown): string {
   return (status === undefined ? text : `HTTP ${status} ${s3Code}${text}`).replace(/[ .]+$/, '')
 }
 
-/** Runs around each attempt. It reads an object's body there, so that a connection that breaks during it is retried too. */
-const watch = (attempts: Attempts) => <Args, Result extends { readonly output: object }>(next: (args: Args) => Promise<Result>) =>
-  async (args: Args): Promise<Result> => {
+/** Runs around each attempt, after signing. It reads an object's body there, so that a connection that breaks during it is retried too. */
+const watch = (attempts: Attempts, { headers, consume }: AttemptOptions) =>
+  <Args, Result extends { readonly output?: object }>(next: (args: Args) => Promise<Result>) => async (args: Args): Promise<Result> => {
+    const { authorization = '', 'x-amz-security-token': token } = Object.assign(headersOf(args), headers)
+    const signing = /Credential=([^/]+).*Signature=(\w+)/.exec(authorization)?.slice(1) ?? []
+    for (const secret of [token, ...signing]) if (secret) attempts.secrets.add(secret)
     try {
       const result = await next(args)
-      const { output } = result
-      if ('Body' in output && output.Body instanceof Readable) attempts.body = Buffer.concat(await output.Body.toArray())
+      const { output = {} } = result
+      if ('Body' in output && output.Body instanceof Readable) await consume?.(output.Body)
       return result
     } catch (error) {
       if (!attempts.abortSignal.aborted) attempts.failure = error
       throw error
     }
   }
-const insideRetries = { step: 'finalizeRequest', priority: 'low' } as const
+const aroundSending = { step: 'deserialize', priority: 'high' } as const
 
 export class S3Storage implements BackupStorage {
   readonly endpoint: string
@@ -97,25 +137,61 @@ export class S3Storage implements BackupStorage {
 
   describe(path: string): string { return `s3://${this.#options.bucket}/${this.#options.prefix}${path}` }
 
-  async write(path: string, body: Uint8Array): Promise<void> {
-    const command = new PutObjectCommand({ ...this.#object(path), Body: body, ContentMD5: createHash('md5').update(body).digest('base64') })
-    await this.#request('write', path, attempts => {
-      command.middlewareStack.add(watch(attempts), insideRetries)
-      return this.#client.send(command, attempts)
+  async write(path: string, body: Uint8Array, signal?: AbortSignal): Promise<void> {
+    const { storageClass, sse, sseKmsKeyId, acl } = this.#options.upload ?? {}
+    const given = Object.entries({ StorageClass: storageClass, ServerSideEncryption: sse, SSEKMSKeyId: sseKmsKeyId, ACL: acl })
+    const [md5, sha256] = await Promise.all([md5Of(body), subtle.digest('SHA-256', body)])
+    const command = new PutObjectCommand({
+      ...Object.fromEntries(given.filter(([, value]) => value)) as Partial<PutObjectCommandInput>,
+      ...this.#object(path), Body: body, ContentMD5: md5,
     })
+    // Without this header, the client would hash the body on the event loop.
+    command.middlewareStack.add(next => args => {
+      headersOf(args)['x-amz-content-sha256'] = Buffer.from(sha256).toString('hex')
+      return next(args)
+    }, { step: 'build' })
+    await this.#request('write', path, attempts => {
+      command.middlewareStack.add(watch(attempts, { headers: this.#headers }), aroundSending)
+      return this.#client.send(command, attempts)
+    }, signal)
   }
 
-  read(path: string): Promise<Buffer | undefined> {
+  async read(path: string): Promise<Buffer | undefined> {
+    let bytes: Buffer | undefined
+    await this.#get(path, async body => { bytes = Buffer.concat(await body.toArray()) })
+    return bytes
+  }
+
+  /** @param consume  is called again, from the object's start, after a broken connection @returns false: there is no such object */
+  stream(path: string, consume: (chunks: AsyncIterable<Buffer>) => Promise<void>, signal: AbortSignal): Promise<boolean> {
+    let furthest = 0
+    async function* extending(body: Readable, { extendLimit }: Attempts): AsyncIterable<Buffer> {
+      let position = 0
+      for await (const chunk of body as AsyncIterable<Buffer>) {
+        position += chunk.length
+        if (position > furthest) extendLimit()
+        furthest = Math.max(furthest, position)
+        yield chunk
+      }
+    }
+    return this.#get(path, (body, attempts) => consume(extending(body, attempts)), signal)
+  }
+
+  close(): void { this.#client.destroy() }
+
+  #get(path: string, consume: (body: Readable, attempts: Attempts) => Promise<void>, signal?: AbortSignal): Promise<boolean> {
     const command = new GetObjectCommand(this.#object(path))
     return this.#request('read', path, attempts => {
-      command.middlewareStack.add(watch(attempts), insideRetries)
-      return this.#client.send(command, attempts).then(() => attempts.body!, (error: unknown) => {
+      command.middlewareStack.add(watch(attempts, { headers: this.#headers, consume: body => consume(body, attempts) }), aroundSending)
+      return this.#client.send(command, attempts).then(() => true, (error: unknown) => {
         // Another 404, such as a proxy's, does not prove that the object is absent.
-        if ((error as Error).name === 'NoSuchKey') return undefined
+        if ((error as Error).name === 'NoSuchKey') return false
         throw error
       })
-    })
+    }, signal)
   }
+
+  get #headers(): Record<string, string> { return this.#options.isOnBehalf === true ? { via: '1.1 karst' } : {} }
 
   async folders(): Promise<string[]> {
     return (await this.#list('')).flatMap(page => page.CommonPrefixes ?? []).map(({ Prefix: prefix }) => lastName(prefix))
@@ -138,7 +214,7 @@ export class S3Storage implements BackupStorage {
     for (let token: string | undefined; ;) {
       const command = new ListObjectsV2Command({ Bucket: bucket, Prefix: prefix + path, Delimiter: '/', ContinuationToken: token })
       const page = await this.#request('list', path, attempts => {
-        command.middlewareStack.add(watch(attempts), insideRetries)
+        command.middlewareStack.add(watch(attempts, { headers: this.#headers }), aroundSending)
         return this.#client.send(command, attempts)
       })
       pages.push(page)
@@ -155,30 +231,42 @@ export class S3Storage implements BackupStorage {
       reason}). Check the endpoint, and run the command again`)
   }
 
-  async #request<T>(action: string, path: string, send: (attempts: Attempts) => Promise<T>): Promise<T> {
-    const { retryMs } = this.#options
+  async #request<T>(action: string, path: string, send: (attempts: Attempts) => Promise<T>, signal?: AbortSignal): Promise<T> {
+    const { retryMs, credentials } = this.#options
     const controller = new AbortController()
-    const timer = setTimeout(() => { controller.abort() }, Math.min(retryMs, 2 ** 31 - 1))
-    const attempts: Attempts = { abortSignal: controller.signal }
+    const abort = (): void => { controller.abort() }
+    const timer = setTimeout(abort, Math.min(retryMs, 2 ** 31 - 1))
+    const secrets = new Set(typeof credentials === 'object' ? [credentials.secretAccessKey] : [])
+    const attempts: Attempts = { abortSignal: controller.signal, extendLimit: () => { timer.refresh() }, secrets }
+    signal?.addEventListener('abort', abort)
     try {
+      signal?.throwIfAborted()
       // The signal does not reach every source of credentials.
       return await Promise.race([send(attempts), once(controller.signal, 'abort').then(() => Promise.reject(new Error('no response')))])
     } catch (cause) {
-      const failed = `cannot ${action} ${this.describe(path)}`
-      const status = statusOf(cause)
-      if (controller.signal.aborted || (status === undefined && cause === attempts.failure)) {
-        const reason = attempts.failure === undefined ? `no response within ${retryMs} ms` : reasonOf(attempts.failure)
-        throw new BackupError('StorageUnavailable', `${failed}: S3 at ${this.endpoint || 'AWS'} is unavailable (${reason}). `
-          + 'Run the command again later, or raise --timeout', { cause })
-      }
-      if (status !== undefined && status < 300) throw this.#malformed(action, path, reasonOf(cause))
-      if ((cause as Error).name === 'CredentialsProviderError') {
-        throw new BackupError('InvalidLocation', `${failed}: no S3 credentials (${reasonOf(cause)}). Set AWS_ACCESS_KEY_ID and `
-          + 'AWS_SECRET_ACCESS_KEY, or AWS_PROFILE', { cause })
-      }
-      throw new BackupError('StorageRefused', `${failed}: ${reasonOf(cause)}. Check the bucket, the region and the credentials`, { cause })
+      if (signal?.aborted !== true) throw this.#failure(action, path, cause, attempts)
+      throw new BackupError('StorageUnavailable', `cannot ${action} ${this.describe(path)}: the request was cancelled`)
     } finally {
       clearTimeout(timer)
+      signal?.removeEventListener('abort', abort)
     }
+  }
+
+  #failure(action: string, path: string, cause: unknown, { abortSignal, failure, secrets }: Attempts): BackupError {
+    const { retryMs, advice = commandAdvice } = this.#options
+    // A server may quote the request in its error.
+    const reasonFor = (error: unknown): string => [...secrets].reduce((text, secret) => text.replaceAll(secret, '***'), reasonOf(error))
+    const failed = `cannot ${action} ${this.describe(path)}`
+    const status = statusOf(cause)
+    if (abortSignal.aborted || (status === undefined && cause === failure)) {
+      const reason = failure === undefined ? `no response within ${retryMs} ms` : reasonFor(failure)
+      return new BackupError('StorageUnavailable',
+        `${failed}: S3 at ${this.endpoint || 'AWS'} is unavailable (${reason}). ${advice.unavailable}`, { cause })
+    }
+    if (status !== undefined && status < 300) return this.#malformed(action, path, reasonFor(cause))
+    if ((cause as Error).name === 'CredentialsProviderError') {
+      return new BackupError('InvalidLocation', `${failed}: no S3 credentials (${reasonFor(cause)}). ${advice.credentials}`, { cause })
+    }
+    return new BackupError('StorageRefused', `${failed}: ${reasonFor(cause)}. Check the bucket, the region and the credentials`, { cause })
   }
 }

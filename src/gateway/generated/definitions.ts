@@ -2,9 +2,18 @@
 export const definitions: object = { "nested": {
  "backup": { "nested": {
   "Backup": {"methods":{"backup":{"requestType":"BackupRequest","responseType":"BackupResponse","responseStream":true}}},
-  "BackupRequest": {"fields":{}},
-  "BackupResponse": {"fields":{"error":{"type":"Error","id":1}}},
-  "Error": {"fields":{"msg":{"type":"string","id":1}}}
+  "Noop": {"fields":{}},
+  "Local": {"fields":{"path":{"type":"string","id":1}}},
+  "S3": {"fields":{"endpoint":{"type":"string","id":1},"region":{"type":"string","id":2},"bucket":{"type":"string","id":3},"prefix":{"type":"string","id":4},"storageClass":{"type":"string","id":5},"sse":{"type":"string","id":6},"acl":{"type":"string","id":7},"accessKey":{"type":"string","id":8},"secretAccessKey":{"type":"string","id":9},"forcePathStyle":{"type":"bool","id":10},"sseKmsKeyId":{"type":"string","id":11},"roleArn":{"type":"string","id":12},"sessionToken":{"type":"string","id":15}}},
+  "UnsupportedBackend": {"fields":{}},
+  "StorageBackend": {"fields":{"noop":{"type":"Noop","id":1},"local":{"type":"Local","id":2},"s3":{"type":"S3","id":3},"gcs":{"type":"UnsupportedBackend","id":4},"hdfs":{"type":"UnsupportedBackend","id":6},"azureBlobStorage":{"type":"UnsupportedBackend","id":7}}},
+  "CipherInfo": {"fields":{"cipherType":{"type":"int32","id":1}}},
+  "CompressionType": {"values":{"UNKNOWN":0,"LZ4":1,"SNAPPY":2,"ZSTD":3}},
+  "BackupRequest": {"fields":{"clusterId":{"type":"uint64","id":1},"startKey":{"type":"bytes","id":2},"endKey":{"type":"bytes","id":3},"startVersion":{"type":"uint64","id":4},"endVersion":{"type":"uint64","id":5},"rateLimit":{"type":"uint64","id":7},"storageBackend":{"type":"StorageBackend","id":9},"isRawKv":{"type":"bool","id":10},"cf":{"type":"string","id":11},"compressionType":{"type":"CompressionType","id":12},"compressionLevel":{"type":"int32","id":13},"cipherInfo":{"type":"CipherInfo","id":14},"dstApiVersion":{"type":"kvrpcpb.APIVersion","id":15},"subRanges":{"rule":"repeated","type":"kvrpcpb.KeyRange","id":16},"replicaRead":{"type":"bool","id":17},"mode":{"type":"int32","id":18},"context":{"type":"kvrpcpb.Context","id":20}}},
+  "File": {"fields":{"name":{"type":"string","id":1},"sha256":{"type":"bytes","id":2},"startKey":{"type":"bytes","id":3},"endKey":{"type":"bytes","id":4},"startVersion":{"type":"uint64","id":5},"endVersion":{"type":"uint64","id":6},"crc64xor":{"type":"uint64","id":7},"totalKvs":{"type":"uint64","id":8},"totalBytes":{"type":"uint64","id":9},"cf":{"type":"string","id":10},"size":{"type":"uint64","id":11}}},
+  "ClusterIDError": {"fields":{"current":{"type":"uint64","id":1},"request":{"type":"uint64","id":2}}},
+  "Error": {"fields":{"msg":{"type":"string","id":1},"clusterIdError":{"type":"ClusterIDError","id":3},"kvError":{"type":"kvrpcpb.KeyError","id":4},"regionError":{"type":"errorpb.Error","id":5}}},
+  "BackupResponse": {"fields":{"error":{"type":"Error","id":1},"startKey":{"type":"bytes","id":2},"endKey":{"type":"bytes","id":3},"files":{"rule":"repeated","type":"File","id":4},"apiVersion":{"type":"kvrpcpb.APIVersion","id":5}}}
  } },
  "cdcpb": { "nested": {
   "ChangeData": {"methods":{"EventFeed":{"requestType":"ChangeDataRequest","requestStream":true,"responseType":"ChangeDataEvent","responseStream":true},"EventFeedV2":{"requestType":"ChangeDataRequest","requestStream":true,"responseType":"ChangeDataEvent","responseStream":true}}},

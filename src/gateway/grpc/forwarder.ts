@@ -73,6 +73,8 @@ export class Forwarder {
     const caller = client.identity
     const { [forwardedHostHeader]: host, ...headers } = Object.fromEntries(received)
     headers[':scheme'] = this.#tls === undefined ? 'http' : 'https'
+    // Without TLS, the target would otherwise give the client the trust that it has in this store's address.
+    headers['via'] = '2 karst'
     if (caller !== undefined) headers[callerHeader] = `${caller.role} ${Buffer.from(caller.commonName).toString('base64')}`
     const share = this.#calls.take(client)
     const relay = new Relay(this.#env, stream, () => { share?.change(-1) })

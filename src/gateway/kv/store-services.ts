@@ -2,6 +2,7 @@ import { compareBytes, emptyBytes } from '../../common/bytes.js'
 import { encodeBytes } from '../../common/memcomparable.js'
 import type { Coprocessor } from '../../coprocessor/api.js'
 import { bareCommands } from '../keys/v1-calls.js'
+import type { ExternalStorages } from '../backup/storage.js'
 import { batchBytesMax, batchCommands } from './batch-commands.js'
 import { coprocessorCommands } from './coprocessor.js'
 import type { TikvService } from '../generated/tikvpb.js'
@@ -36,6 +37,8 @@ export interface StoreGrpcOptions extends StoreCallsOptions {
   readonly coprocessor?: Coprocessor
   /** Without it the port has no ImportSST service. */
   readonly uploads?: Uploads
+  /** Without it, calls that name a storage location are refused. */
+  readonly external?: ExternalStorages
   /** The addresses at which the cluster's stores serve this port's key view. Calls are forwarded to these only. Default: none. */
   readonly storeAddresses?: () => Promise<readonly string[]>
   readonly tls?: ForwarderTls | undefined

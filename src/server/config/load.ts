@@ -26,7 +26,8 @@ export class ConfigValues {
   /** What the node should log when it starts. */
   readonly warnings: readonly string[]
 
-  constructor(readonly schema: Schema, given: ReadonlyMap<string, Given>, warnings: readonly string[] = []) {
+  /** @param file  the path of the configuration file; '': there is none */
+  constructor(readonly schema: Schema, given: ReadonlyMap<string, Given>, warnings: readonly string[] = [], readonly file = '') {
     this.warnings = warnings
     this.#fields = new Map(schema.fields.map(field => [field.key, field]))
     this.#given = given
@@ -50,14 +51,14 @@ export class ConfigValues {
 
   withAll(values: Readonly<Record<string, Value>>): ConfigValues {
     const added = Object.entries(values).map(([key, value]) => [key, { value, where: key }] as const)
-    return new ConfigValues(this.schema, new Map([...this.#given, ...added]))
+    return new ConfigValues(this.schema, new Map([...this.#given, ...added]), [], this.file)
   }
 
   /** These values, with the live keys taken from `next`. Both must have the same schema. */
   turnedInto(next: ConfigValues): ConfigValues {
     const isLive = (key: string): boolean => this.#fields.get(key)?.isLive !== undefined
     const given = [...this.#given].filter(([key]) => !isLive(key))
-    return new ConfigValues(this.schema, new Map([...given, ...[...next.#given].filter(([key]) => isLive(key))]))
+    return new ConfigValues(this.schema, new Map([...given, ...[...next.#given].filter(([key]) => isLive(key))]), [], this.file)
   }
 
   /** All effective values by key, formatted as in a file, for /config. */
@@ -89,7 +90,8 @@ export function loadConfig(schema: Schema, input: ConfigInput): Loaded {
   const hasData = input.exists?.(schema.identityFile(values)) ?? true
   if (!hasData) mistakes.push(...newDataMistakes)
   if (mistakes.length > 0) return { ok: false, mistakes: mistakes.sort((left, right) => lineOf(left) - lineOf(right)) }
-  return { ok: true, values: new ConfigValues(schema, given, [...reader.warnings(), ...newDataMistakes.map(mistakeText)]) }
+  const warnings = [...reader.warnings(), ...newDataMistakes.map(mistakeText)]
+  return { ok: true, values: new ConfigValues(schema, given, warnings, input.file?.path) }
 }
 
 export const flagText = (flag: string): string => flag.length === 1 ? `-${flag}` : `--${flag}`

@@ -11,6 +11,8 @@ import type { LeaderLockLimits } from '../../txn/leader-locks.js'
 import { advanceMsDefault } from '../../txn/resolved-ts/safe-ts-rounds.js'
 import { defaultSlowLogSettings } from '../metrics/slow-log.js'
 import type { SlowLogSettings } from '../metrics/slow-log.js'
+import { allowedLocationsRule, backupFields, backupSettings } from './backup-fields.js'
+import type { BackupSettings } from './backup-fields.js'
 import { hostListRule, logFields, securityFields, sizes } from './common-fields.js'
 import { budgetSettings, connectionFields, connectionSettings } from './connection-fields.js'
 import { tlsRules } from './security-fields.js'
@@ -344,10 +346,10 @@ const liveKeys = new Set([
 export const storeSchema: Schema = {
   program: 'karst store', fields: [
     ...serverFields, ...connectionFields('server.'), ...storageFields, ...txnFields, ...raftFields, ...splitFields, ...heartbeatFields,
-    ...coprocessorFields, ...timingFields, ...securityFields,
+    ...coprocessorFields, ...backupFields, ...timingFields, ...securityFields,
     ...logFields,
   ].map(field => liveKeys.has(field.key) ? { ...field, isLive: true } : field),
-  rules: [...storeRules, hostListRule('security.admin-hosts'), ...tlsRules('server.sockets')],
+  rules: [...storeRules, hostListRule('security.admin-hosts'), allowedLocationsRule, ...tlsRules('server.sockets')],
   upstream: tikvUpstream, identityFile: values => join(values.text('storage.data-dir'), 'STORE.json'),
 }
 
@@ -391,6 +393,7 @@ export interface StoreSettings {
   readonly logCacheBytes: number
   readonly raft: StoreConfig
   readonly coprocessor: CoprocessorSettings
+  readonly backup: BackupSettings
   readonly leaderLocks: LeaderLockLimits
   /** The interval between rounds that advance the safe timestamps. */
   readonly advanceMs: number
@@ -415,7 +418,7 @@ export function storeSettings(values: ConfigValues): StoreSettings {
     backgroundJobs: values.number('rocksdb.max-background-jobs'), logSegmentBytes: values.number('raft-engine.target-file-size'),
     logCacheBytes: values.number('raft-engine.cache-size'), raft: raftConfig(values), coprocessor: coprocessorSettings(values),
     advanceMs: values.number('resolved-ts.advance-ts-interval'), isTimed: values.boolean('server.time-requests'),
-    compressesZones: values.boolean('server.zone-compression'),
+    compressesZones: values.boolean('server.zone-compression'), backup: backupSettings(values),
     slowLog: { thresholdMs: values.number('server.slow-log-threshold'), isRedacted: values.boolean('security.redact-info-log') },
     leaderLocks: values.boolean('pessimistic-txn.in-memory') ? { ...defaultLeaderLockLimits } : { regionBytesMax: 0, storeBytesMax: 0 },
   }

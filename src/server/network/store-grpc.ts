@@ -16,6 +16,7 @@ import type { StoreSettings } from '../config/store-schema.js'
 import { openConnection } from '../connection.js'
 import type { Connection } from '../connection.js'
 import { scratchDisk } from '../data/scratch-disk.js'
+import { storeStorages } from '../external/store-storages.js'
 import type { DiagnosedNode } from '../diagnostics/service.js'
 import { refusalLog } from './counted-log.js'
 import { ConnectionSlots, listenGrpc } from './grpc-listener.js'
@@ -130,6 +131,7 @@ export class StoreGrpc {
       const { addDiagnostics } = await import('../diagnostics/service.js')
       return addDiagnostics(storeServices({
         coprocessor: this.#host.coprocessor, uploads: this.#opened.keep(new Uploads(env, scratchDisk(this.#host.folder))),
+        external: storeStorages(this.#host.settings.backup, this.#host.folder, () => []),
         env, handlers: hidden ? hiding(handlers, hidden, isHiding) : handlers, storeId, clusterId, destroyRange, storeAddresses,
         bareKeys, ...(tls && { tls: { dialOptions: (host: string) => tls.credentials.dialOptions(host), problemOf: dialProblem } }),
       }), this.#host.diagnosed)

@@ -1,0 +1,37 @@
+/** Directories and S3 buckets that a store reads and writes on behalf of a request. */
+
+/** An empty string means that the request did not set the field. */
+export interface S3Location {
+  readonly kind: 's3'
+  readonly bucket: string
+  readonly prefix: string
+  /** Empty: AWS. */
+  readonly endpoint: string
+  readonly region: string
+  readonly isPathStyle: boolean
+  /** Empty: the node's own credentials, if `backup.use-node-credentials` allows them. */
+  readonly accessKey: string
+  readonly secretAccessKey: string
+  readonly sessionToken: string
+  readonly storageClass: string
+  readonly sse: string
+  readonly sseKmsKeyId: string
+  readonly acl: string
+}
+
+/** `noop` discards what is written to it. Never log a location: it may hold credentials. */
+export type StorageLocation = { readonly kind: 'directory'; readonly path: string } | { readonly kind: 'noop' } | S3Location
+
+/**
+ * - `denied`: an access rule, the file system or S3 forbids it.
+ * - `invalid`: the location or the name is malformed or not supported.
+ * - `missing`: the directory or the file does not exist.
+ * - `unavailable`: S3 did not respond, so a retry may succeed.
+ */
+export type ExternalStorageErrorCode = 'denied' | 'invalid' | 'missing' | 'unavailable' | 'failed'
+
+/** It has no credentials in its message, and no cause that could hold some. */
+export class ExternalStorageError extends Error {
+  override readonly name = 'ExternalStorageError'
+  constructor(readonly code: ExternalStorageErrorCode, message: string) { super(message) }
+}

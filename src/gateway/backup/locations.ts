@@ -1,0 +1,58 @@
+/** The storage locations in BR's requests, and who may name one. */
+import { ExternalStorageError } from '../../common/external-storage.js'
+import type { StorageLocation } from '../../common/external-storage.js'
+import { isFromLoopback, isProxied } from '../../transport/auth/loopback.js'
+import type { CipherInfo, StorageBackend } from '../generated/backup.js'
+import type { CallContext } from '../grpc/call.js'
+import type { ExternalStorage, ExternalStorages } from './storage.js'
+
+type Client = Pick<CallContext, 'remote' | 'identity' | 'metadata'>
+
+/** encryptionpb.EncryptionMethod: 0 is unknown, and 1 is plaintext. */
+const plaintext = 1
+
+/** @throws ExternalStorageError */
+export function refuseCipher(cipher: CipherInfo | undefined): void {
+  if (cipher === undefined || (cipher.cipherType <= plaintext && cipher.cipherType >= 0)) return
+  throw new ExternalStorageError('invalid', 'karst does not support encrypted backup files: leave out --crypter.method, and use S3\'s '
+    + 'server-side encryption or an encrypted file system')
+}
+
+/** @throws ExternalStorageError */
+function admit(external: ExternalStorages, client: Client): void {
+  const { identity, remote } = client
+  const host = remote.substring(0, remote.lastIndexOf(':')).replace(/^\[|\]$/g, '')
+  const hasHeader = (name: string): boolean => client.metadata(name) !== undefined
+  if (identity !== undefined) {
+    const denial = identity.denial('a call that names a storage location')
+    if (denial !== undefined) throw new ExternalStorageError('denied', denial)
+  } else if (isProxied(hasHeader)) {
+    throw new ExternalStorageError('denied', 'without TLS, a forwarded call cannot name a storage location: call the store directly')
+  } else if (!isFromLoopback(host, hasHeader) && !external.isTidbHost(host)) {
+    throw new ExternalStorageError('denied', `${host} may not name a storage location: list it in security.tidb-hosts on every PD member`)
+  }
+}
+
+function locationOf(backend: StorageBackend | undefined): StorageLocation {
+  const { local, s3, noop } = backend ?? {}
+  if (local !== undefined) return { kind: 'directory', path: local.path }
+  if (noop !== undefined) return { kind: 'noop' }
+  if (s3 === undefined) {
+    const others = { GCS: backend?.gcs, 'Azure Blob Storage': backend?.azureBlobStorage, HDFS: backend?.hdfs }
+    const name = Object.entries(others).find(([, given]) => given !== undefined)?.[0] ?? 'this kind of storage'
+    throw new ExternalStorageError('invalid', `karst does not support ${name}: use a directory (local://) or S3 (s3://)`)
+  }
+  const { roleArn, forcePathStyle, ...rest } = s3
+  if (roleArn !== '') {
+    throw new ExternalStorageError('invalid', 'karst does not assume S3 roles: leave out role-arn, and send the role\'s credentials')
+  }
+  return { ...rest, kind: 's3', isPathStyle: forcePathStyle }
+}
+
+/** Checks that the client may name a location, and opens it. Close the result. @throws ExternalStorageError */
+export async function openBackend(
+  external: ExternalStorages, client: Client, backend: StorageBackend | undefined,
+): Promise<ExternalStorage> {
+  admit(external, client)
+  return await external.open(locationOf(backend))
+}

@@ -1,0 +1,31 @@
+/** A store's external storage. src/server/external implements it. */
+import type { StorageLocation } from '../../common/external-storage.js'
+
+export interface DownloadOptions {
+  readonly signal: AbortSignal
+  /** A longer file fails the download. */
+  readonly bytesMax: number
+  /** Awaited for each chunk, to limit the rate. */
+  readonly pace?: (bytes: number) => Promise<void> | undefined
+}
+
+/** Names are relative, have no part `.` or `..`, and end in `.sst` or `.token`. Methods reject with ExternalStorageError. */
+export interface ExternalStorage {
+  /** The file's path or URL, for messages. */
+  describe(name: string): string
+  /** Atomic and durable: a reader sees the whole file or none. */
+  write(name: string, bytes: Uint8Array, signal: AbortSignal): Promise<void>
+  /** Copies a file to `toPath`, which is created or truncated, is not synced, and is removed on failure. @returns its size */
+  download(name: string, toPath: string, options: DownloadOptions): Promise<number>
+  read(name: string, bytesMax: number, signal: AbortSignal): Promise<Buffer>
+  /** Closes its connections. */
+  close(): void
+}
+
+/** A store's access to external storage. The caller checks who is asking, and this checks what is asked for. */
+export interface ExternalStorages {
+  /** @throws ExternalStorageError */
+  open(location: StorageLocation): Promise<ExternalStorage>
+  /** Whether PD's `security.tidb-hosts` lists an IP address. */
+  isTidbHost(address: string): boolean
+}

@@ -1,0 +1,40 @@
+import { parseAllowed } from '../external/allowed-locations.js'
+import type { Field, Rule } from './fields.js'
+import type { ConfigValues } from './load.js'
+
+export const backupFields: readonly Field[] = [
+  {
+    key: 'backup.allowed-locations', kind: 'list', default: [],
+    doc: 'Where backups and restores may write and read: absolute directories, s3://BUCKET/PREFIX on AWS, or ENDPOINT/BUCKET/PREFIX on '
+      + 'another S3 server. Empty: anywhere, except in the data and configuration of nodes.',
+  },
+  {
+    key: 'backup.use-node-credentials', kind: 'boolean', default: false,
+    doc: 'Use the AWS credential chain of the store\'s process for a request that has no S3 credentials. Otherwise it is refused.',
+  },
+]
+
+export const allowedLocationsRule: Rule = {
+  keys: ['backup.allowed-locations'],
+  check: values => {
+    const at = values.list('backup.allowed-locations').findIndex(entry => parseAllowed(entry) === undefined)
+    // The entry is not quoted, because it may have credentials.
+    return at < 0 ? undefined : `entry ${at + 1} of backup.allowed-locations is malformed: use an absolute directory, `
+      + 's3://BUCKET/PREFIX or https://HOST/BUCKET/PREFIX, without credentials or a query'
+  },
+}
+
+export interface BackupSettings {
+  /** Empty: any location. */
+  readonly allowedLocations: readonly string[]
+  readonly usesNodeCredentials: boolean
+  /** The configuration file, and the keys and secrets that it names. An unset one is empty. */
+  readonly ownFiles: readonly string[]
+}
+
+const fileKeys = ['ca-path', 'cacert-path', 'cert-path', 'key-path', 'cluster-secret-file'].map(name => `security.${name}`)
+
+export const backupSettings = (values: ConfigValues): BackupSettings => ({
+  allowedLocations: values.list('backup.allowed-locations'), usesNodeCredentials: values.boolean('backup.use-node-credentials'),
+  ownFiles: [values.file, ...fileKeys.map(key => values.text(key))],
+})

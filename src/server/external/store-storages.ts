@@ -1,0 +1,140 @@
+import { open, realpath, rm } from 'node:fs/promises'
+import { isAbsolute } from 'node:path'
+import { ignore } from '../../common/assert.js'
+import { ExternalStorageError } from '../../common/external-storage.js'
+import type { StorageLocation } from '../../common/external-storage.js'
+import type { DownloadOptions, ExternalStorage, ExternalStorages } from '../../gateway/backup/storage.js'
+import type { BackupSettings } from '../config/backup-fields.js'
+import { defaultClusterSecretFile } from '../network/cluster-secret.js'
+import { hostList } from '../network/host-list.js'
+import { ownLogFiles } from '../process/log-output.js'
+import { isBelow, parseAllowed } from './allowed-locations.js'
+import type { Backend } from './backend.js'
+import { DirectoryBackend } from './directory-backend.js'
+import { OwnPaths } from './own-paths.js'
+import { S3Backend } from './s3-backend.js'
+
+const nameBytesMax = 512
+/** How long an S3 request is retried without progress. */
+const retryMs = 60_000
+
+const noop: Backend = {
+  describe: name => `noop://${name}`, write: () => Promise.resolve(), close: () => {},
+  stream: name => Promise.reject(new ExternalStorageError('missing', `cannot read noop://${name}: noop storage keeps no files`)),
+}
+
+type Settings = Pick<BackupSettings, 'allowedLocations' | 'usesNodeCredentials' | 'ownFiles'>
+
+/**
+ * Opens the locations that requests name, and keeps them away from what they must not reach.
+ * @param folder  the store's data folder; undefined if its data is in memory
+ * @param tidbHosts  PD's `security.tidb-hosts`, from the latest heartbeat response
+ */
+export const storeStorages = (settings: Settings, folder: string | undefined, tidbHosts: () => readonly string[]): ExternalStorages =>
+  new StoreStorages(settings, folder, tidbHosts)
+
+class StoreStorages implements ExternalStorages {
+  readonly #settings: Settings
+  readonly #ownPaths: OwnPaths
+  readonly #allowed: readonly string[]
+  readonly isTidbHost: (address: string) => boolean
+
+  constructor(settings: Settings, folder: string | undefined, tidbHosts: () => readonly string[]) {
+    this.#settings = settings
+    const secretFile = defaultClusterSecretFile(process.env['HOME'] ?? '')
+    this.#ownPaths = new OwnPaths(folder, () => [...settings.ownFiles, secretFile, ...ownLogFiles()])
+    this.#allowed = settings.allowedLocations.flatMap(entry => parseAllowed(entry) ?? [])
+    this.isTidbHost = address => hostList(tidbHosts())(address)
+  }
+
+  async open(location: StorageLocation): Promise<ExternalStorage> {
+    const { usesNodeCredentials } = this.#settings
+    if (location.kind === 'noop') return new CheckedStorage(noop)
+    if (location.kind === 'directory') {
+      return new CheckedStorage(await DirectoryBackend.open(location.path, (path, shown) => this.#checkPath(path, shown)))
+    }
+    const check = (url: string): void => { this.#checkAllowed(url, url, this.#allowed) }
+    return new CheckedStorage(await S3Backend.open(location, { check, usesNodeCredentials, retryMs }))
+  }
+
+  async #checkPath(path: string, shown: string): Promise<void> {
+    const folders = this.#allowed.filter(entry => isAbsolute(entry)).map(entry => realpath(entry).catch(() => entry))
+    this.#checkAllowed(path, shown, await Promise.all(folders))
+    await this.#ownPaths.refuse(path, shown)
+  }
+
+  #checkAllowed(place: string, shown: string, tops: readonly string[]): void {
+    const { allowedLocations } = this.#settings
+    if (allowedLocations.length === 0 || tops.some(top => isBelow(place, top))) return
+    throw new ExternalStorageError('denied',
+      `${shown} is outside backup.allowed-locations (${allowedLocations.join(', ')}): use one of those`)
+  }
+}
+
+/** The suffix keeps requests from the machine's other files, such as the keys and configuration of other programs. */
+function checked(name: string): string {
+  const isPlain = name.split('/').every(part => !['', '.', '..'].includes(part)) && !/[\\\p{Cc}]/u.test(name)
+  if (isPlain && /\.(sst|token)$/.test(name) && Buffer.byteLength(name) <= nameBytesMax) return name
+  throw new ExternalStorageError('invalid', `cannot use the file name ${JSON.stringify(name.substring(0, nameBytesMax))}: it must be a `
+    + `relative path of at most ${nameBytesMax} bytes, without "." or ".." parts, that ends in .sst`)
+}
+
+/** What all kinds of storage share. */
+class CheckedStorage implements ExternalStorage {
+  readonly #backend: Backend
+
+  constructor(backend: Backend) { this.#backend = backend }
+
+  describe(name: string): string { return this.#backend.describe(name) }
+
+  async write(name: string, bytes: Uint8Array, signal: AbortSignal): Promise<void> {
+    await this.#backend.write(checked(name), bytes, signal)
+  }
+
+  async read(name: string, bytesMax: number, signal: AbortSignal): Promise<Buffer> {
+    const parts: Buffer[] = []
+    await this.#backend.stream(checked(name), async chunks => {
+      parts.length = 0
+      for await (const chunk of this.#limited(name, chunks, { signal, bytesMax })) parts.push(chunk)
+    }, signal)
+    return Buffer.concat(parts)
+  }
+
+  async download(name: string, toPath: string, options: DownloadOptions): Promise<number> {
+    const failLocally = (error: Error): never => {
+      throw new ExternalStorageError('failed', `cannot copy ${this.describe(name)} to the store's disk: ${error.message}`)
+    }
+    let size = 0
+    try {
+      await this.#backend.stream(checked(name), async chunks => {
+        const file = await open(toPath, 'w', 0o600).catch(failLocally)
+        try {
+          size = 0
+          for await (const chunk of this.#limited(name, chunks, options)) {
+            await file.writeFile(chunk).catch(failLocally)
+            size += chunk.length
+          }
+        } finally {
+          await file.close().catch(failLocally)
+        }
+      }, options.signal)
+      return size
+    } catch (error) {
+      await rm(toPath, { force: true }).catch((second: unknown) => { ignore(second, 'the first error is reported') })
+      throw error
+    }
+  }
+
+  close(): void { this.#backend.close() }
+
+  async *#limited(name: string, chunks: AsyncIterable<Buffer>, { signal, bytesMax, pace }: DownloadOptions): AsyncIterable<Buffer> {
+    let bytes = 0
+    for await (const chunk of chunks) {
+      bytes += chunk.length
+      if (bytes > bytesMax) throw new ExternalStorageError('invalid', `${this.describe(name)} has more than the limit of ${bytesMax} bytes`)
+      await pace?.(chunk.length)
+      if (signal.aborted) throw new ExternalStorageError('failed', `cannot read ${this.describe(name)}: the request was cancelled`)
+      yield chunk
+    }
+  }
+}
