@@ -56,7 +56,7 @@ for (const regions of [1, 100]) {
   })
 }
 
-test('all stores and PD end at once: serving within 5 s', async t => {
+test('all stores and PD are killed at once: serving within 5 s', async t => {
   await cluster.stopPd(0)
   for (const index of [0, 1, 2]) cluster.killStore(index)
   const startMs = cluster.nowMs

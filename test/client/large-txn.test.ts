@@ -22,7 +22,7 @@ async function load(txn: LargeTransaction, prefix: string, rows: number, value =
   for (let at = 0; at < rows; at++) await txn.put(name(prefix, at), value + at)
 }
 
-test('all of it is seen at once, and nothing before, over regions that are cut meanwhile', async t => {
+test('all writes become visible at once, across regions that split meanwhile', async t => {
   const txn = client.beginLarge({ flushBytes })
   await load(txn, 'all', 200)
   await world.split(name('all', 77))
@@ -34,7 +34,7 @@ test('all of it is seen at once, and nothing before, over regions that are cut m
   await t.rejects(txn.put('all/x', 'late'), new TxnEndedError('committed'))
 })
 
-test('it reads what it has written, sent or not, over the snapshot of its beginning: like a plain map', async t => {
+test('it reads its own writes, flushed or not, over its snapshot, like a plain map', async t => {
   const random = seededRandom(7)
   const model = new Map<string, string>()
   await client.transact(txn => {
@@ -91,7 +91,7 @@ test('the same keys in every flush, deleted and written again, while requests co
   t.same((await client.snapshot().batchGet(keys)).map(text), keys.map(key => model.get(key)))
 })
 
-test('rolled back nothing of it was there, and its keys are free', async t => {
+test('a rollback leaves no write and no lock', async t => {
   const txn = client.beginLarge({ flushBytes })
   await load(txn, 'back', 200)
   await txn.rollback()
@@ -101,7 +101,7 @@ test('rolled back nothing of it was there, and its keys are free', async t => {
   await t.rejects(txn.commit(), new TxnEndedError('rolled back'))
 })
 
-test('what somebody else has changed since ends it', async t => {
+test('a write conflict aborts it', async t => {
   const txn = client.beginLarge({ flushBytes })
   await txn.get('race/0000')
   await client.transact(other => { other.put(name('race', 50), 'faster') })
@@ -110,7 +110,7 @@ test('what somebody else has changed since ends it', async t => {
   t.notOk(txn.isOpen)
 })
 
-test('a client that goes away in the middle leaves all or nothing', async t => {
+test('a client that crashes in the middle leaves all or nothing', async t => {
   const other = world.client()
   const txn = other.beginLarge({ flushBytes, lockTtlMs: 1_000 })
   await load(txn, 'gone', 200)
@@ -120,7 +120,7 @@ test('a client that goes away in the middle leaves all or nothing', async t => {
   t.same(await rowsOf('gone'), [`${name('gone', 9)}=free`])
 })
 
-test('nothing written is nothing to commit; nonsense is refused', async t => {
+test('an empty transaction commits nothing; invalid input is refused', async t => {
   t.equal(await client.beginLarge().commit(), 0n)
   t.throws(() => client.beginLarge({ flushBytes: 0 }), InvalidArgumentError)
   t.throws(() => client.beginLarge({ lockTtlMs: 10 }), InvalidArgumentError)

@@ -116,7 +116,7 @@ async function transfers(client: KarstClient, who: string, count: number, option
   return done
 }
 
-test('bank: the total never moves, and what is told is what was done, while answers get lost and regions move', async t => {
+test('bank: the total is constant and reported outcomes are true, while responses are lost and regions move', async t => {
   await healthy.transact(txn => { for (const key of accounts) txn.put(key, String(opening)) })
   let dice = 7
   const fates: readonly Fate[] = ['lost', 'broken', 'twice', 'twice']
@@ -150,7 +150,7 @@ test('bank: the total never moves, and what is told is what was done, while answ
   await Promise.all([mover, reader])
 })
 
-test('a commit in one phase whose answer is lost, and whose region is cut before it is repeated, is told as it stands', async t => {
+test('a one-phase commit whose response is lost, and whose region splits before the retry, reports its true outcome', async t => {
   const keys = ['cut/a', 'cut/z']
   let isArmed = false
   let cut: Promise<void> | undefined
@@ -191,7 +191,7 @@ test('a lock stays ours while its owner lives, and a forgotten one ends', async 
   await visitor.rollback()
 })
 
-test('who was silent for too long has lost its locks, and is told so', async t => {
+test('a client that was silent for too long loses its locks, and gets an error', async t => {
   let isAway = false
   const client = world.client(() => isAway ? 'deaf' : 'served')
   const owner = client.begin({ pessimistic: true, lockTtlMs: 1_000 })

@@ -21,7 +21,7 @@ async function isHeld(key: string, waitMs: number): Promise<boolean> {
   return error !== undefined
 }
 
-test('a key that was asked for in vain is nobody\'s concern: the lock that was got keeps the transaction, and falls with its client', async t => {
+test('a failed lock request has no effect: the acquired lock keeps the transaction alive, and expires with its client', async t => {
   await Promise.all([true, false].map(async isAlive => {
     const [wanted, got] = [`vain/${isAlive}`, `got/${isAlive}`]
     const holder = begin()
@@ -41,7 +41,7 @@ test('a key that was asked for in vain is nobody\'s concern: the lock that was g
   }))
 })
 
-test('a lock stays where its key goes: regions are cut, and led by others', async t => {
+test('a lock follows its key through splits and leader changes', async t => {
   const owner = begin()
   await owner.getForUpdate('moved')
   for (const step of [() => Promise.resolve(), () => world.split('moved'), () => world.moveLeader('moved'), () => world.moveLeader('moved')]) {
@@ -82,7 +82,7 @@ test('locks live as long as their owner, however late they were taken and howeve
   await Promise.all([late(), many()])
 })
 
-test('who waits keeps what he has, and waits as long as he said, among many who are faster', async t => {
+test('a waiter keeps its locks, and waits for its full timeout among faster transactions', async t => {
   let isOver = false
   const writers = Array.from({ length: 50 }, async (_, at) => {
     for (let value = 0; !isOver; value++) await client.transact(txn => { txn.put(at % 2 === 0 ? 'hot/1' : 'hot/2', `${value}`) })
@@ -104,7 +104,7 @@ test('who waits keeps what he has, and waits as long as he said, among many who 
   await Promise.all(writers)
 })
 
-test('who waits for two at a time may be in two circles: each ends at once, and with it the others go on', async t => {
+test('a transaction that waits for two locks may be in two deadlocks: each is resolved at once', async t => {
   for (const order of [[0, 1], [1, 0]]) {
     const [first, second, third] = [begin(), begin(), begin()]
     const others = [second, third]
@@ -136,7 +136,7 @@ test('who waits for two at a time may be in two circles: each ends at once, and 
   }
 })
 
-test('who gives up waiting has no lock, also when its turn comes later', async t => {
+test('a waiter that gives up holds no lock, also when it is next in the queue later', async t => {
   const holder = begin()
   await holder.getForUpdate('given up')
   const impatient = begin()
@@ -163,7 +163,7 @@ test('a lock that was asked for again is not given back by what is left of the f
   await txn.rollback()
 })
 
-test('a lock that nobody waited for is the transaction\'s all the same: it ends with it', async t => {
+test('a lock whose request was not awaited belongs to the transaction, and ends with it', async t => {
   const holder = begin()
   await holder.getForUpdate('busy')
   // Both at once; the first one that fails ends the transaction while the other one is under way.
@@ -186,7 +186,7 @@ test('a lock that nobody waited for is the transaction\'s all the same: it ends 
   for (const key of ['first', 'slow', 'busy', 'forgotten']) t.notOk(await isHeld(key, 5_000), key)
 })
 
-test('after a storm of clients that are cut off, give up and crowd each other out nothing is left', async t => {
+test('no lock is left after many clients were cut off, gave up or were throttled', async t => {
   const keys = ['storm/a', 'storm/b', 'zstorm/c']
   let dice = 3
   const below = (bound: number): number => (dice = (dice * 48_271) % 2_147_483_647) % bound

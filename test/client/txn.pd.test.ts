@@ -54,7 +54,7 @@ test('what may have been committed is not run again', async t => {
   t.equal(bodies, 1)
 })
 
-test('a slow scan whose versions may go meanwhile ends in words, not with fewer rows', async t => {
+test('a slow scan whose versions may be collected fails instead of returning fewer rows', async t => {
   const client = world.client()
   const keys = Array.from({ length: 30 }, (_, at) => `slow/${at}`)
   await client.transact(txn => { for (const key of keys) txn.put(key, 'old') })

@@ -83,7 +83,7 @@ test('a wait ends when it should, however often the row changes hands', async t 
   await Promise.all(writers)
 })
 
-test('a commit that was repeated after others had ended it is told as they ended it, whatever has become of its keys', async t => {
+test('a retried commit that others have resolved reports their outcome, whatever happened to its keys', async t => {
   await Promise.all(['free', 'locked', 'changed'].map(async fate => {
     const keys = [`ended/${fate}`, `told/${fate}`]
     let prewrites = 0
@@ -113,7 +113,7 @@ test('a commit that was repeated after others had ended it is told as they ended
   }))
 })
 
-test('a client that sleeps between its two phases, while another takes over, hears that its locks are gone', async t => {
+test('a client that pauses between its two phases, while another takes over, gets an error about its lost locks', async t => {
   let state: 'awake' | 'asleep' | 'up again' = 'awake'
   const client = world.client(name => {
     if (name === 'KvCommit' && state === 'awake') state = 'asleep'
@@ -148,7 +148,7 @@ test('a conflict is certain, whatever other regions say or do not say, and when 
   }
 })
 
-test('whoever waited for a row decides on what was committed meanwhile', async t => {
+test('a transaction that waited for a row reads what was committed meanwhile', async t => {
   await healthy.transact(txn => { txn.put('sum', '1') })
   const startTs = await wire.now()
   t.same((await wire.prewrite(startTs, [put('sum', '11')])).errors, [])
@@ -179,7 +179,7 @@ test('readers pass a transaction that takes long, the younger one and then the o
   t.same((await healthy.snapshot().batchGet(names)).map(text), ['after', 'after'])
 })
 
-test('who reads in the future is refused, and nobody else is sent there', async t => {
+test('a read at a future timestamp is refused, and does not move other timestamps', async t => {
   const now = await wire.now()
   for (const ahead of [now + (3_600_000n << 18n), 2n ** 63n]) {
     await t.rejects(healthy.snapshot(ahead).get('future'), { code: 'InvalidArgument' })
@@ -190,7 +190,7 @@ test('who reads in the future is refused, and nobody else is sent there', async 
   t.ok(await txn.commit() - now < 60_000n << 18n)
 })
 
-test('a commit that fails on a hundred keys in three regions tells one of them, and that it may be run again', async t => {
+test('a commit that fails on a hundred keys in three regions names one of them, and is retryable', async t => {
   await world.split('u')
   const keys = Array.from({ length: 99 }, (_, at) => `${['g', 'p', 'v'][at % 3]!}row/${at}`)
   const txn = healthy.begin()
@@ -209,7 +209,7 @@ test('a commit that fails on a hundred keys in three regions tells one of them, 
   t.match((error as Error).message, /^"grow\/\d+" was changed at \d+; this transaction began at \d+: run it again$/)
 })
 
-test('a commit that holds a part of its keys does not wait for who may wait for it', async t => {
+test('a commit that holds some of its keys does not wait for a transaction that may wait for it', async t => {
   for (const options of [{}, { asyncCommit: false }]) {
     const holder = client.begin({ pessimistic: true })
     await holder.getForUpdate('z side')

@@ -33,7 +33,7 @@ for (const options of [{}, { onePc: false }, { onePc: false, asyncCommit: false 
   })
 }
 
-test('who wrote first wins, and the other is told to run again', async t => {
+test('the first writer wins, and the other gets a retryable conflict', async t => {
   const [first, second] = [client.begin(), client.begin()]
   await first.get('row')
   await second.get('row')
@@ -108,7 +108,7 @@ test('scans lay own writes over the snapshot, both ways, and count what is seen'
   })
 })
 
-test('pessimistic: who asks for the row waits, reads the latest, and nothing is lost', async t => {
+test('pessimistic: a lock request waits, reads the latest value, and no update is lost', async t => {
   const add = (): Promise<void> => client.transact(async txn => {
     const value = Number(text(await txn.getForUpdate('counter')) ?? 0)
     t.equal(Number(text(await txn.get('counter')) ?? 0), value, 'a locked key is read as it was locked')
@@ -118,7 +118,7 @@ test('pessimistic: who asks for the row waits, reads the latest, and nothing is 
   t.equal(await read('counter'), '20')
 })
 
-test('optimistic: who was overtaken has his turn next, so that nobody starves on a hot key', async t => {
+test('optimistic: the loser of a conflict goes next, so that no transaction starves on a hot key', async t => {
   const attempts: number[] = []
   await Promise.all(Array.from({ length: 20 }, () => client.transact(async txn => {
     const values = (await txn.batchGet(['hot/a', 'hot/b'])).map(value => Number(text(value) ?? 0))
@@ -147,7 +147,7 @@ test('a lock that is held: no wait, a short wait, and the transaction goes on', 
   t.equal(await read('free'), 'x')
 })
 
-test('a circle of waiting ends in one error with its keys, and transact runs the victim again', async t => {
+test('a deadlock ends in one error with its keys, and transact runs the victim again', async t => {
   const [left, right] = [client.begin({ pessimistic: true }), client.begin({ pessimistic: true })]
   await left.getForUpdate('circle/l')
   await right.getForUpdate('circle/r')

@@ -42,7 +42,7 @@ test('first what is there, then what changes', async t => {
   t.same((await found).map(textOf).map(text => text.slice(0, 10)), ['user/1=eve', 'user/3=vvv', 'user/9=new'])
 })
 
-test('a commit is in a watcher\'s hand within milliseconds', async t => {
+test('a commit reaches a watcher within milliseconds', async t => {
   const times: number[] = []
   const arrived = new Map<string, () => void>()
   const watching = (async () => {
@@ -118,7 +118,7 @@ test('through splits and changes of leader: every version once, in order', async
   t.ok(state.moves > 10 && written.length > 200, `${state.moves} moves, ${state.splits} splits, ${written.length} versions`)
 })
 
-test('raw keys cannot be watched, and options that make no sense are refused in words', async t => {
+test('raw keys cannot be watched, and invalid options are refused with a message', async t => {
   t.throws(() => client.watch({ key: 'a', prefix: 'b' }), /only one of key, prefix, or start and end/)
   t.throws(() => client.watch({ from: 1n, withState: true }), /withState cannot be combined with from/)
   const route = (await pd.getRegion(encodeBytes(Buffer.from('r\0\0\0a'))))!
@@ -130,7 +130,7 @@ test('raw keys cannot be watched, and options that make no sense are refused in 
   t.match(answer, { result: { ok: false, error: { kind: 'InvalidArgument', reason: /raw keys have no versions/ } } })
 })
 
-test('a watch that begins in the moment in which the last one of its keys ends hears what comes', async t => {
+test('a watch that starts just as the last watch of its keys ends gets later changes', async t => {
   for (let ticks = 0; ticks < 8; ticks++) {
     const first = client.watch({ prefix: 'again/' })[Symbol.asyncIterator]()
     await Promise.all([first.next(), put(['again/key', 'first'])])
@@ -141,7 +141,7 @@ test('a watch that begins in the moment in which the last one of its keys ends h
   }
 })
 
-test('changes may be asked for before the last ones came; a watch is gone through once', async t => {
+test('the next change may be requested before the previous one has arrived; a watch is iterated once', async t => {
   const watch = client.watch({ prefix: 'eager/' })
   const changes = watch[Symbol.asyncIterator]()
   const asked = Promise.all([changes.next(), changes.next(), changes.next()])
@@ -151,7 +151,7 @@ test('changes may be asked for before the last ones came; a watch is gone throug
   t.throws(() => watch[Symbol.asyncIterator](), { code: 'InvalidArgument', message: /once/ })
 })
 
-test('what is no place to begin at is refused at once', async t => {
+test('an invalid start position is refused at once', async t => {
   for (const from of [null, {}, 5, '5', 1n << 64n, { commitTs: 5n }, { commitTs: 5n, key: {} }]) {
     t.throws(() => client.watch({ from: from as bigint }), { code: 'InvalidArgument' })
   }

@@ -309,7 +309,7 @@ for (const [name, make] of [['RocksEngine', rocks], ['MemEngine', memory]] as co
       t.ok(stats.diskBytes > 0 && !stats.stalled && stats.memtableBytes >= 0)
     })
 
-    check('files tell how much has expired, and give it back once it is deleted', async (t, { engine }) => {
+    check('files report how much has expired, and free that space once it is deleted', async (t, { engine }) => {
       const nowMs = Date.now()
       const stored = (expirySeconds: number): Uint8Array => storedValue(new Uint8Array(1_000).fill(7), expirySeconds)
       const seconds = Math.floor(nowMs / 1_000)
@@ -357,7 +357,7 @@ for (const [name, make] of [['RocksEngine', rocks], ['MemEngine', memory]] as co
       })
     }
 
-    check('ingested files survive a crash that earlier writes do not, and tell their size and what has expired', async (t, subject) => {
+    check('ingested files survive a crash that earlier writes do not, and report their size and expired data', async (t, subject) => {
       const batch = new BatchWriter()
       for (let i = 100; i < 400; i++) batch.put(Cf.Default, key(`r${i}`), storedValue(randomBytes(1_000), i < 200 ? 1 : 0))
       subject.engine.write(put('a=1'))

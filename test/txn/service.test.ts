@@ -61,7 +61,7 @@ async function locksOf(): Promise<{ startTs: Ts; commitTs: Ts }[]> {
   return found.locks.map(one => ({ startTs: one.lockVersion, commitTs: tsZero }))
 }
 
-test('who waits for a lock has it when its holder is through', async t => {
+test('a waiter gets the lock when its holder finishes', async t => {
   const [first, second] = [await pd.tso(1), await pd.tso(1)]
   t.same((await lock(first, 'row', 0)).errors, [])
   t.equal((await lock(second, 'row', 0)).errors[0]?.kind, 'Locked', 'who does not wait is told at once')
@@ -73,7 +73,7 @@ test('who waits for a lock has it when its holder is through', async t => {
   t.same(await locksOf(), [])
 })
 
-test('two that wait for each other: one is told, and the other goes on', async t => {
+test('of two transactions that wait for each other, one gets a deadlock error and the other continues', async t => {
   const [first, second] = [await pd.tso(1), await pd.tso(1)]
   await lock(first, 'left', 0)
   await lock(second, 'right', 0)

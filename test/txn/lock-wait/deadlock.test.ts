@@ -69,7 +69,7 @@ async function unwind({ txns, victims: [victim], locked }: Ring): Promise<void> 
   }
 }
 
-test('a ring of five over three stores has one victim, who hears the whole circle', async t => {
+test('a cycle of five over three stores has one victim, which gets the whole wait chain', async t => {
   for (const state of ['fresh', 'known']) {
     const found = await ring()
     const beganMs = cluster.nowMs
