@@ -427,7 +427,7 @@ export function storeSettings(values: ConfigValues): StoreSettings {
 /** Changes the settings in place, because the parts of a running store hold these objects. */
 export function updateStoreSettings(settings: StoreSettings, values: ConfigValues): void {
   const next = storeSettings(values)
-  for (const part of ['raft', 'coprocessor', 'leaderLocks', 'slowLog'] as const) Object.assign(settings[part], next[part])
+  for (const part of ['raft', 'coprocessor', 'backup', 'leaderLocks', 'slowLog'] as const) Object.assign(settings[part], next[part])
   Object.assign(settings, { shutdownMsMax: next.shutdownMsMax, advanceMs: next.advanceMs, isTimed: next.isTimed })
 }
 
