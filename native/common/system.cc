@@ -1,10 +1,14 @@
 #include <fcntl.h>
 #include <sys/file.h>
+#include <sys/prctl.h>
+#include <sys/resource.h>
 #include <sys/statvfs.h>
 #include <time.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cerrno>
+#include <csignal>
 
 #include "args.h"
 #include "modules.h"
@@ -47,12 +51,28 @@ napi_value LockFile(napi_env env, napi_callback_info info) {
   return error == EWOULDBLOCK ? Number(env, -1) : Throw(env, Failure::OfErrno(error, "flock " + path));
 }
 
+/** endWithParent(): the kernel kills this process when its parent exits, even if this one is stopped or hangs. */
+napi_value EndWithParent(napi_env env, napi_callback_info) {
+  return prctl(PR_SET_PDEATHSIG, SIGKILL) == 0 ? nullptr : Throw(env, Failure::OfErrno(errno, "prctl"));
+}
+
+/** limitOpenFiles(count): lowers the soft limit of open files. */
+napi_value LimitOpenFiles(napi_env env, napi_callback_info info) {
+  const Args<1> args(env, info);
+  rlimit limit{};
+  if (getrlimit(RLIMIT_NOFILE, &limit) != 0) return Throw(env, Failure::OfErrno(errno, "getrlimit"));
+  limit.rlim_cur = std::min(limit.rlim_cur, static_cast<rlim_t>(args.Number(0)));
+  return setrlimit(RLIMIT_NOFILE, &limit) == 0 ? nullptr : Throw(env, Failure::OfErrno(errno, "setrlimit"));
+}
+
 }  // namespace
 
 void InitSystem(napi_env env, napi_value exports) {
   Export<BootTimeMs>(env, exports, "bootTimeMs");
   Export<LockFile>(env, exports, "lockFile");
   Export<DiskFreeBytes>(env, exports, "diskFreeBytes");
+  Export<EndWithParent>(env, exports, "endWithParent");
+  Export<LimitOpenFiles>(env, exports, "limitOpenFiles");
 }
 
 }  // namespace karst

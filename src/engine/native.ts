@@ -12,6 +12,8 @@ export interface Addon {
   bootTimeMs(): number
   lockFile(path: string): number
   diskFreeBytes(path: string): number
+  endWithParent(): void
+  limitOpenFiles(count: number): void
   turnCpu(): number[]
   threadCpuMs(): number
   setBatchScheduling(isOn: 0 | 1): void

@@ -30,7 +30,8 @@ const collect = (text: string, before: readonly string[] = []): readonly string[
 export function addNodeOptions(command: Command, schema: Schema): Command {
   for (const field of schema.fields) {
     if (field.flag === undefined) continue
-    command.addOption(new Option(`--${field.flag} <${placeholder(field)}>`, `${field.doc} [${field.key}${defaultText(field)}]`))
+    const option = new Option(`--${field.flag} <${placeholder(field)}>`, `${field.doc} [${field.key}${defaultText(field)}]`)
+    command.addOption(field.isRepeated ? option.argParser(collect) : option)
   }
   for (const flag of Object.keys(schema.upstream.flags)) {
     if (schema.fields.some(field => field.flag === flag)) continue
@@ -63,7 +64,7 @@ function placeholder(field: Field): string {
     case 'integer':
     case 'ratio': return 'number'
     case 'boolean': return 'true|false'
-    case 'list': return 'text,…'
+    case 'list': return field.isRepeated ? 'text' : 'text,…'
   }
 }
 

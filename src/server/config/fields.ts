@@ -22,6 +22,8 @@ export interface Field {
   readonly choices?: readonly string[]
   /** The long flag that sets this key, without its dashes. */
   readonly flag?: string
+  /** For a list: the flag is given once for each element. */
+  readonly isRepeated?: true
   /** It can change without a restart. `'file'`: only by SIGHUP, and not online. */
   readonly isLive?: true | 'file'
   /** A cache may take at most this share of a cgroup's memory limit. A larger value is lowered, with a warning. */

@@ -13,7 +13,7 @@ export const folderNames = {
 export type FolderKind = keyof typeof folderNames
 
 /** Files that do not make a folder foreign, such as those that an interrupted first start leaves. */
-const anybodys = /^(LOCK|space_placeholder_file|lost\+found|.*\.(log|new))$/
+const anybodys = /^(LOCK|NODE\.lock|space_placeholder_file|lost\+found|.*\.(log|new))$/
 
 /**
  * Creates the folder if needed, and locks it. Refuses a folder of another program or of the other kind of node.
@@ -27,13 +27,22 @@ export function claimFolder(kind: FolderKind, path: string): LockFile {
     refuseNewerFolder(folder, folderNames[kind][0])
     return LockFile.take(folder)
   } catch (error) {
-    if (error instanceof StartupError) throw error
-    const { code, message } = error as NodeJS.ErrnoException
-    const why = code === 'EACCES' || code === 'EPERM' ? `user ${process.getuid?.() ?? ''} may not write there`
-      : code === 'ENOTDIR' || code === 'EEXIST' ? 'it is not a folder' : code === 'EROFS' ? 'its file system is read-only' : message
-    throw new StartupError('dataDirForeign', `--data-dir ${folder} cannot be used: ${why}`, { cause: error })
+    throw unusableFolder(folder, error)
   }
 }
+
+/** Explains why a data folder cannot be created, read or locked. */
+export function unusableFolder(folder: string, error: unknown): StartupError {
+  if (error instanceof StartupError) return error
+  const { code, message } = error as NodeJS.ErrnoException
+  const why = code === 'EACCES' || code === 'EPERM' ? `user ${process.getuid?.() ?? ''} may not write there`
+    : code === 'ENOTDIR' || code === 'EEXIST' ? 'it is not a folder' : code === 'EROFS' ? 'its file system is read-only' : message
+  return new StartupError('dataDirForeign', `--data-dir ${folder} cannot be used: ${why}`, { cause: error })
+}
+
+/** The entries that show that a folder without data belongs to something else. */
+export const foreignNames = (folder: string, names: readonly string[]): readonly string[] =>
+  names.filter(name => !anybodys.test(name) && !isOwnLog(folder, name))
 
 /** The node opens its log first. The log file, its rotated copies and the folder that contains it are therefore not foreign. */
 function isOwnLog(folder: string, name: string): boolean {
@@ -54,7 +63,11 @@ function refuseForeign(kind: FolderKind, folder: string, names: readonly string[
     throw new StartupError('dataDirForeign', `${folder} belongs to ${whose}: give this ${kind} a --data-dir of its own`)
   }
   if (names.some(name => own.includes(name))) return
-  const foreign = names.filter(name => !anybodys.test(name) && !isOwnLog(folder, name))
+  if (names.includes('NODE.json')) {
+    throw new StartupError('dataDirForeign', `${folder} belongs to a node: start it with \`karst node\`, or give this ${kind} a `
+      + '--data-dir of its own')
+  }
+  const foreign = foreignNames(folder, names)
   if (foreign.length === 0) return
   throw new StartupError('dataDirForeign', `${folder} contains other files (${foreign.slice(0, 3).join(', ')}${foreign.length > 3
     ? ', …' : ''}) and no data of a ${kind}: give it an empty folder, or a new path`)

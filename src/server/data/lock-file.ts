@@ -17,8 +17,8 @@ export class LockFile {
   private constructor(fd: number | undefined) { this.#fd = fd }
 
   /** @throws StartupError('dataDirInUse') */
-  static take(folder: string): LockFile {
-    const path = join(folder, 'LOCK')
+  static take(folder: string, name = 'LOCK'): LockFile {
+    const path = join(folder, name)
     try {
       const fd = lockFile(path)
       if (fd === undefined) throw inUse(folder, path)

@@ -27,10 +27,10 @@ export interface ReadyCheck {
 }
 
 export interface StatusPages {
-  readonly metrics: NodeMetrics
+  readonly metrics: Pick<NodeMetrics, 'text'>
   status(): unknown
   /** Readiness, for load balancers. A store is still ready while PD is unreachable. */
-  ready(): readonly ReadyCheck[]
+  ready(): readonly ReadyCheck[] | Promise<readonly ReadyCheck[]>
   /** Liveness, for supervisors that restart the process. */
   live?(): readonly ReadyCheck[]
   /** `POST /config` goes to `page`. */
@@ -228,7 +228,7 @@ export class StatusServer {
     switch (request.method === 'GET' ? path : '') {
       case '/status': return sendJson(response, 200, this.#pages.status())
       case '/config': return sendJson(response, 200, this.#pages.config(request.headers))
-      case '/ready': return sendChecks(response, 'ready', this.#pages.ready(), query.has('verbose'))
+      case '/ready': return sendChecks(response, 'ready', await this.#pages.ready(), query.has('verbose'))
       case '/live': return sendChecks(response, 'live', this.#pages.live?.() ?? [], query.has('verbose'))
       case '/metrics': return this.#sendMetrics(response)
       default: return this.#sendPage(request, response)

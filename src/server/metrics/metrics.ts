@@ -34,9 +34,9 @@ export class NodeMetrics {
   add(source: MetricsSource): void { this.#sources.push(source) }
 
   /** TiDB's CALIBRATE RESOURCE reads this series from a store, and cannot parse labels. */
-  addCoresQuota(): void {
+  addCoresQuota(cores = usableCores()): void {
     const name = 'tikv_server_cpu_cores_quota'
-    this.#unlabelled = `# HELP ${name} CPU cores that the store may use.\n# TYPE ${name} gauge\n${name} ${usableCores()}\n`
+    this.#unlabelled = `# HELP ${name} CPU cores that the store may use.\n# TYPE ${name} gauge\n${name} ${cores}\n`
   }
 
   async text(): Promise<string> {

@@ -13,6 +13,13 @@ export interface Runnable extends Reported {
   stop(handOverMs?: number): Promise<void>
 }
 
+/** What SIGTERM and SIGHUP do, for a parent process that sends messages instead. */
+export interface NodeControls {
+  /** Does nothing if the node is already stopping. */
+  stop(reason: string, handOverMs?: number): void
+  reload(): void
+}
+
 export interface RunOptions<T extends Runnable> {
   readonly log: NodeLog
   /** Reloaded on SIGHUP. */
@@ -21,6 +28,8 @@ export interface RunOptions<T extends Runnable> {
   readonly onReady: (node: T) => void
   /** Called after `config` has been reloaded. */
   readonly onReloaded?: (node: T) => void
+  /** Called once, when the node has begun to start. */
+  readonly onControls?: (controls: NodeControls) => void
   /** Stop without transferring leaders when standard input ends. For a parent process that runs a whole cluster. */
   readonly stopWithStdin: boolean
   /** The time limit for stopping, in addition to the longest leader transfer. After it the process exits regardless. */
@@ -54,8 +63,10 @@ export async function runNode<T extends Runnable>(options: RunOptions<T>): Promi
   process.on('uncaughtException', die)
   process.on('unhandledRejection', die)
   const stopping: { reason?: string } = {}
+  let controls: NodeControls | undefined
   const ended = new Promise<number>((resolve, reject) => {
     const stop = (reason: string, handOverMs?: number): void => {
+      if (stopping.reason !== undefined) return
       stopping.reason = reason
       log(node.name, 'info', 'node.stops', { reason })
       const limit = setTimeout(() => die(new Error('shutdown timed out')), handOverMsMax + (options.closeMsMax ?? closeMsMaxDefault))
@@ -66,23 +77,27 @@ export async function runNode<T extends Runnable>(options: RunOptions<T>): Promi
     for (const [signal, number] of Object.entries(signals) as [keyof typeof signals, number][]) {
       process.on(signal, () => {
         if (stopping.reason === undefined) return stop(signal)
-        if (stopping.reason === 'end of input') return
+        if (!(stopping.reason in signals)) return
         log(node.name, 'warn', 'node.ends-at-once', { reason: `a second signal, ${signal}` })
         process.exit(128 + number)
       })
     }
     let reloading = Promise.resolve()
-    process.on('SIGHUP', () => {
+    const onHangUp = (): void => {
       const run = (): Promise<void> => reload(options, node.name).then(() => options.onReloaded?.(node))
       reloading = reloading.then(() => manager === undefined ? run() : manager.reloading(run))
-    })
-    if (options.stopWithStdin) onStdinEnd(() => { if (stopping.reason === undefined) stop('end of input', 0) })
+    }
+    process.on('SIGHUP', onHangUp)
+    controls = { stop, reload: onHangUp }
+    if (options.stopWithStdin) onStdinEnd(() => { stop('end of input', 0) })
   })
   // Avoids an unhandled rejection before `ended` is awaited below.
   ended.catch(() => {})
   try {
     manager?.watch(node)
-    await node.start()
+    const starting = node.start()
+    options.onControls?.(controls!)
+    await starting
     if (stopping.reason === undefined) options.onReady(node)
     void manager?.started()
   } catch (error) {
@@ -123,7 +138,8 @@ async function reload({ log, config }: Pick<RunOptions<Runnable>, 'log' | 'confi
   }
 }
 
-function reasonOf(error: unknown): string {
+/** The message for operators. */
+export function reasonOf(error: unknown): string {
   if (error instanceof StartupError || error instanceof OutdatedError) return error.message
   if (error instanceof StorageError) {
     return `the disk failed (${error.code}): ${error.message}. Acknowledged writes are in the Raft log; repair the disk, then restart.`

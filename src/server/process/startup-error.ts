@@ -2,6 +2,7 @@
 export type StartupCode =
   | 'dataDirInUse' | 'dataDirForeign' | 'dataDirDamaged' | 'dataDirFull' | 'clusterMismatch' | 'storeTombstone' | 'storeRefused'
   | 'memberRefused' | 'stopped' | 'addressInUse' | 'config' | 'pdUnavailable' | 'notSettled' | 'openFiles' | 'dataDirTooNew' | 'tidb'
+  | 'dataDirMissing' | 'storeFailed'
 
 export class StartupError extends Error {
   override readonly name = 'StartupError'

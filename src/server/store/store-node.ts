@@ -31,7 +31,7 @@ import { openNodeEnv } from '../process/node-env.js'
 import { checkOpenFiles, connectionLimits, openFilesMax } from '../process/open-files.js'
 import { StartupError } from '../process/startup-error.js'
 import { StatusServer } from '../http/status-http.js'
-import type { NodeState } from '../http/status-http.js'
+import type { NodeState, StatusPages } from '../http/status-http.js'
 import { diskIdOf } from '../data/files.js'
 import { startupErrorOf } from '../data/folder-errors.js'
 import type { StoreStorage } from '../data/storage.js'
@@ -58,6 +58,8 @@ export interface StoreNodeOptions {
   /** Called on a failed invariant, a disk error or a rejection by PD. The process must exit; nothing has been closed. */
   readonly onFatal: (error: Error) => void
   readonly failpoints?: readonly string[]
+  /** The store's share of its node's cores. Default: all that the process may use. */
+  readonly cores?: number | undefined
   /** Set in a playground. */
   readonly faults?: StoreFaults | undefined
   /** The features to announce, for tests of mixed-version clusters. Default: all that this build supports. */
@@ -88,6 +90,8 @@ export class StoreNode implements StorePageSource {
   readonly startedAtWallMs: number
   /** On the monotonic clock, because the wall clock may step back. */
   readonly startedAtMs: number
+  /** Set once the status address listens. */
+  pages: StatusPages | undefined
   #state: NodeState = 'starting'
   #server: RpcServer | undefined
   #grpc: StoreGrpc | undefined
@@ -261,8 +265,8 @@ export class StoreNode implements StorePageSource {
     metrics.add(this.#socketMetrics)
     metrics.add(() => assembly.metrics())
     metrics.add(() => coprocessor.metrics())
-    metrics.addCoresQuota()
-    const pages = storePages(this, metrics, () => grpc.view('standard'))
+    metrics.addCoresQuota(this.#options.cores)
+    const pages = this.pages = storePages(this, metrics, () => grpc.view('standard'))
     const status = await StatusServer.listen(settings.statusAddress, pages, undefined, [], this.#tls?.acceptor, settings.adminHosts)
     this.#status = status
     this.#closers.add(() => { status.close() })

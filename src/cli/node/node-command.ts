@@ -1,0 +1,58 @@
+import type { Command } from 'commander'
+import type { LiveConfig } from '../../server/config/live.js'
+import { nodeSchema } from '../../server/config/node-schema.js'
+import type { Supervisor } from '../../server/node/supervisor.js'
+import { addNodeOptions, liveConfig, readNodeOptions } from './node-options.js'
+import type { NodeOptions } from './node-options.js'
+import { printJson, printLine, printTable } from '../output.js'
+
+const help = `
+Examples:
+  karst node --pd 127.0.0.1:2379 --data-dir ./data/node  the first start chooses the number of stores, and records it
+  karst node --addr 10.0.0.7:20160 --labels zone=a --pd 10.0.0.1:2379,10.0.0.2:2379 --data-dir /mnt/a/karst --data-dir /mnt/b/karst
+  karst node --data-dir ./data/node --stores 6           add stores, or drain and delete some
+  karst node --data-dir ./data/store-1                   adopt the folder of karst store, with its address and labels
+  karst node --config tikv.toml --config-check           report all configuration errors with line numbers
+
+Caches, worker threads, rate limits and --capacity are totals for the node, which it divides between its stores.
+
+SIGTERM or Ctrl-C transfers the stores' leaders to other hosts and then exits. A second signal exits immediately.
+SIGHUP reopens the log file and reloads --config, including node.stores. Changed keys that need a restart are logged.
+Exit codes: 0 clean stop, 1 failed to start or was removed, 2 invalid configuration, 70 bug (see the last log line).`
+
+export function register(program: Command): void {
+  addNodeOptions(program.command('node').description('run the stores of one host, as many as its cores and memory suit'), nodeSchema)
+    .addHelpText('after', help)
+    .action(async (options: NodeOptions, command: Command) => {
+      const values = await readNodeOptions(command, nodeSchema)
+      // Exit explicitly, so that a handle leaked by the closed node cannot keep the process alive.
+      if (values !== undefined) process.exit(await run(liveConfig(values, command, nodeSchema), options))
+    })
+}
+
+async function run(config: LiveConfig, options: NodeOptions): Promise<number> {
+  const [{ runNode }, { Supervisor }, { createLog }, { openClusterSecret }] = await Promise.all([
+    import('../../server/process/run-node.js'), import('../../server/node/supervisor.js'),
+    import('../../server/process/logging.js'), import('../../server/network/cluster-secret.js')])
+  const secret = openClusterSecret(config.values.text('security.cluster-secret-file'))
+  const log = createLog(config.log)
+  for (const text of config.values.warnings) log('node', 'warn', 'config.warning', { text })
+  return await runNode({
+    log, config, stopWithStdin: options.stopWithStdin === true,
+    create: onFatal => new Supervisor({ config, log, secret, failpoints: options.failpoint ?? [], onFatal }),
+    onReloaded: node => { node.reloaded() },
+    onReady: options.json ? printReadyLine : printStores,
+  })
+}
+
+function printReadyLine({ nodeId, host, statusAddress, stores }: Supervisor): void {
+  printJson({ ready: true, role: 'node', pid: process.pid, nodeId, host, statusAddress, stores })
+}
+
+function printStores({ nodeId, host, statusAddress, stores }: Supervisor): void {
+  printLine(`node ${host} (id ${nodeId})${statusAddress && `, status address ${statusAddress}`}`)
+  printTable(['store', 'state', 'address', 'gRPC', 'status', 'pid', 'folder'], stores.map(store => [
+    store.storeId || '', store.state, store.address, [store.standardGrpcAddress, store.grpcAddress].filter(Boolean).join(','),
+    store.statusAddress, store.pid ?? '', store.dataDir,
+  ]))
+}

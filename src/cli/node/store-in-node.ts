@@ -1,0 +1,103 @@
+import { Option } from 'commander'
+import type { Command } from 'commander'
+import type { LiveConfig } from '../../server/config/live.js'
+import type { ConfigValues } from '../../server/config/load.js'
+import { storeSchema, storeSettings } from '../../server/config/store-schema.js'
+import { tlsSettings } from '../../server/config/security-fields.js'
+import type { NodeLink } from '../../server/node/node-link.js'
+import { yieldOnSharedCores } from '../../server/process/shared-cores.js'
+import {
+  collectWhileBusy, collectYoungGarbageInline, growHeapAs, optimizeEarly, shrinkHeapWhenIdle,
+} from '../../server/process/v8-tuning.js'
+import { addNodeOptions, liveConfig, readNodeOptions } from './node-options.js'
+import type { NodeOptions } from './node-options.js'
+import { exitCodes, printJson } from '../output.js'
+import { faultsOfParent } from '../playground/playground-link.js'
+
+const help = `
+Examples:
+  karst store --pd 127.0.0.1:2379 --data-dir ./data/store-1
+  karst store --addr 0.0.0.0:20160 --advertise-addr 10.0.0.7:20160 --labels zone=a,host=h7 --pd 10.0.0.1:2379,10.0.0.2:2379
+  karst store --config store.toml --config-check         report all configuration errors with line numbers
+  karst store --set raftstore.raft-log-gc-count-limit=50000
+  karst store --config-info json                         list every key with its description and default
+
+Example configuration file:
+  [server]
+  addr = "127.0.0.1:20160"
+  labels = { zone = "a", host = "h7" }
+  [pd]
+  endpoints = ["127.0.0.1:2379"]
+  [storage]
+  data-dir = "./data/store-1"
+
+SIGTERM or Ctrl-C transfers the store's leaders and then exits. A second signal exits immediately.
+SIGHUP reopens the log file and reloads --config. Changed keys that need a restart are logged. See also: karst ctl config.
+Exit codes: 0 clean stop, 1 failed to start, 2 invalid configuration, 70 disk failure or bug (see the last log line).`
+
+export function register(program: Command): void {
+  addNodeOptions(program.command('store').description('run a single store; karst node runs all those of a host'), storeSchema)
+    .addOption(new Option('--in-node <folder>', 'take the settings from the parent process').hideHelp())
+    .addHelpText('after', help)
+    .action(async (options: NodeOptions & { readonly inNode?: string }, command: Command) => {
+      if (options.inNode !== undefined) process.exit(await runInNode())
+      const values = await readNodeOptions(command, storeSchema)
+      // Exit explicitly, so that a handle leaked by the closed node cannot keep the process alive.
+      if (values !== undefined) process.exit(await run(values, liveConfig(values, command, storeSchema), options))
+    })
+}
+
+/** The node reports why a start failed. */
+async function runInNode(): Promise<number> {
+  const link = await (await import('../../server/node/node-link.js')).NodeLink.open()
+  try {
+    link.checkFolder()
+    return await run(link.config.values, link.config, { failpoint: link.start.failpoints }, link)
+  } catch (error) {
+    link.failed(error)
+    return exitCodes.failed
+  }
+}
+
+async function run(values: ConfigValues, config: LiveConfig, options: NodeOptions, link?: NodeLink): Promise<number> {
+  const [{ runNode }, { StoreNode }, { createLog }, { openStoreOnDisk }, { openClusterSecret }] = await Promise.all([
+    import('../../server/process/run-node.js'), import('../../server/store/store-node.js'),
+    import('../../server/process/logging.js'), import('../../server/data/storage.js'),
+    // Preload the engines in parallel, because the store needs them immediately.
+    import('../../server/network/cluster-secret.js'), import('../../engine/native-raft-log.js'), import('../../engine/rocks-engine.js')])
+  const settings = storeSettings(values)
+  const tls = tlsSettings(values)
+  const secret = openClusterSecret(settings.clusterSecretFile)
+  const log = createLog(config.log)
+  for (const text of values.warnings) log('store', 'warn', 'config.warning', { text })
+  growHeapAs('store')
+  shrinkHeapWhenIdle()
+  collectWhileBusy()
+  collectYoungGarbageInline()
+  optimizeEarly()
+  yieldOnSharedCores()
+  return await runNode({
+    log, config, stopWithStdin: options.stopWithStdin === true,
+    onControls: controls => { link?.attach(controls) },
+    create: onFatal => new StoreNode({
+      name: 'store', settings, log, secret, tls, failpoints: options.failpoint ?? [], config, cores: link?.start.cores,
+      onFatal: error => {
+        link?.failed(error)
+        onFatal(error)
+      },
+      faults: options.inPlayground && faultsOfParent(),
+      openStorage: (_env, onDiskError) => openStoreOnDisk(
+        settings.dataDir, { ...settings, reserveDiskBytes: settings.raft.reserveDiskBytes }, onDiskError),
+    }),
+    onReady: node => {
+      link?.serving(node)
+      if (options.json) {
+        printJson({
+          ready: true, role: 'store', pid: process.pid, storeId: node.storeId, clusterId: node.clusterId, address: node.address,
+          statusAddress: node.statusAddress, grpcAddress: node.grpcAddress, standardGrpcAddress: node.standardGrpcAddress,
+          dataDir: settings.dataDir,
+        })
+      }
+    },
+  })
+}

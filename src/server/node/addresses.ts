@@ -1,0 +1,128 @@
+/** Assigns ports to a node's stores. A store keeps its ports until the configuration moves their base. */
+import { createServer } from 'node:net'
+import type { ConfigValues } from '../config/load.js'
+import { isCode } from '../data/files.js'
+import { hostOf, portOf } from '../network/advertise.js'
+import { loopbackPorts } from '../network/loopback-ports.js'
+import { StartupError } from '../process/startup-error.js'
+import type { Listeners, NodeRecord, StoreRecord } from './record.js'
+
+type Bases = NodeRecord['bases']
+type Series = keyof Listeners
+
+const [addr, statusAddr, grpcAddr, standardAddr] = ['server.addr', 'server.status-addr', 'server.grpc-addr', 'server.standard-grpc-addr']
+const addressKeys = [addr, statusAddr, grpcAddr, standardAddr, 'server.advertise-addr', 'server.advertise-status-addr',
+  'server.advertise-standard-grpc-addr']
+const allSeries: readonly Series[] = ['address', 'grpc', 'standardGrpc', 'status']
+/** From the port of `server.addr` to the node's status port, and to the first store's. */
+const steps = { nodeStatus: 20, storeStatus: 2_000 }
+const portMax = 65_535
+
+const plus = (address: string, step: number): number => portOf(address) === 0 ? 0 : portOf(address) + step
+
+/** With `server.addr`, the configuration decides all addresses. Without it, the recorded ones are the defaults. */
+export function basesOf(values: ConfigValues, recorded: Bases): Bases {
+  const earlier = values.isGiven(addr) ? {} : recorded
+  const bases = Object.fromEntries(addressKeys.map(key => [key, values.isGiven(key) ? values.text(key) : earlier[key] ?? values.text(key)]))
+  if (values.isGiven(statusAddr) || statusAddr in earlier) return bases
+  return { ...bases, [statusAddr]: `${hostOf(bases[statusAddr]!)}:${plus(bases[addr]!, steps.nodeStatus)}` }
+}
+
+/** The first address of each series. '': the stores have no such listener. Port 0: any free ports. */
+function firstsOf(bases: Bases): Listeners {
+  const [address = '', status = '', grpc = '', standard = ''] = [addr, statusAddr, grpcAddr, standardAddr].map(key => bases[key])
+  return {
+    address, grpc, status: status && `${hostOf(status)}:${plus(address, steps.storeStatus)}`,
+    // By default a store derives it from its own port, but any port plus 1000 may be taken.
+    standardGrpc: standard || (address !== '' && portOf(address) === 0 ? address : ''),
+  }
+}
+
+export interface PortFinder {
+  /** True if something outside this node has the address. */
+  isTaken(address: string): Promise<boolean>
+  anyFree(): Promise<number>
+}
+
+/** @param reserved  the addresses of other stores, which may be down now */
+export const portFinder = (reserved: readonly string[] = []): PortFinder => ({
+  anyFree: async () => (await loopbackPorts([0]))[0]!,
+  isTaken: address => reserved.includes(address) ? Promise.resolve(true) : new Promise(resolve => {
+    const server = createServer(socket => { socket.destroy() })
+    // The store reports any other error when it listens.
+    server.on('error', error => { resolve(isCode(error, 'EADDRINUSE')) })
+    server.listen(portOf(address), hostOf(address).replace(/^\[|\]$/g, ''), () => { server.close(() => { resolve(false) }) })
+  }),
+})
+
+/** @returns what remains of a listener when its series moves from `before` to `first`; '' if it needs a new port */
+function kept(listener: string, before: string, first: string, count: number): string {
+  if (listener === '' || first === before) return listener
+  if (first === '') return ''
+  const offset = portOf(listener) - portOf(first)
+  // A store that took a sibling's port would be refused by PD, which still knows the sibling there.
+  const keepsPort = portOf(first) === portOf(before) || portOf(first) === 0 || (offset >= 0 && offset < count)
+  return keepsPort ? `${hostOf(first)}:${portOf(listener)}` : ''
+}
+
+/**
+ * Gives the node and each store the addresses that they lack under `bases`.
+ * @param isGrowing  new stores skip ports that are taken. Otherwise a taken store port is the operator's mistake, and is reported later.
+ * @throws StartupError('config')
+ */
+export async function assignAddresses(record: NodeRecord, bases: Bases, finder: PortFinder, isGrowing = false): Promise<NodeRecord> {
+  const [before, firsts] = [firstsOf(record.bases), firstsOf(bases)]
+  const status = bases[statusAddr]!
+  const statusAddress = status === '' || portOf(status) !== 0 ? status
+    : `${hostOf(status)}:${record.statusAddress === '' ? await finder.anyFree() : portOf(record.statusAddress)}`
+  if (portOf(statusAddress) === portOf(firsts.address) && statusAddress !== '') {
+    throw new StartupError('config', `${statusAddr} and ${addr} both have port ${portOf(statusAddress)}`)
+  }
+  const used = new Set([portOf(statusAddress)])
+  const listeners = record.stores.map(store => ({ ...store.listeners }))
+  for (const series of allSeries) {
+    for (const own of listeners) {
+      const address = kept(own[series], before[series], firsts[series], listeners.length)
+      own[series] = address === '' || used.has(portOf(address)) ? '' : address
+      used.add(portOf(address))
+    }
+  }
+  for (const series of allSeries.filter(one => firsts[one] !== '')) {
+    const [host, first] = [hostOf(firsts[series]), portOf(firsts[series])]
+    const skipsTaken = isGrowing || series === 'status'
+    for (const own of listeners.filter(one => one[series] === '')) {
+      let port = first || await finder.anyFree()
+      while (port <= portMax && (used.has(port) || (skipsTaken && await finder.isTaken(`${host}:${port}`)))) port++
+      if (port > portMax) {
+        throw new StartupError('config', `this node needs a port from ${first} on, and the highest is ${portMax}: choose a lower --addr`)
+      }
+      used.add(port)
+      own[series] = `${host}:${port}`
+    }
+  }
+  return { ...record, bases, statusAddress, stores: record.stores.map((store, at) => ({ ...store, listeners: listeners[at]! })) }
+}
+
+/** Advertised ports keep their distance from the ports that the stores listen on, as behind a port mapping. */
+function shifted(advertised: string, base: string, port: number): string {
+  return advertised && `${hostOf(advertised)}:${portOf(base) === 0 ? port : port + portOf(advertised) - portOf(base)}`
+}
+
+/** One store's address settings. */
+export function addressValues({ listeners: { address, status, grpc, standardGrpc } }: StoreRecord, bases: Bases): Record<string, string> {
+  const text = (name: string): string => bases[`server.${name}`] ?? ''
+  const [advertised, advertisedStandard] = [text('advertise-addr'), text('advertise-standard-grpc-addr')]
+  // The default of a store's standard port is its own port plus 1000.
+  const [standardBase, standardPort] = standardGrpc === '' ? [`:${plus(text('addr'), 1_000)}`, portOf(address) + 1_000]
+    : [firstsOf(bases).standardGrpc, portOf(standardGrpc)]
+  return {
+    [addr]: address, [statusAddr]: status, [grpcAddr]: grpc, [standardAddr]: standardGrpc,
+    'server.advertise-addr': shifted(advertised, text('addr'), portOf(address)),
+    'server.advertise-status-addr': status && shifted(text('advertise-status-addr'), ':0', portOf(status)),
+    'server.advertise-standard-grpc-addr': shifted(advertisedStandard, standardBase, standardPort),
+  }
+}
+
+/** The address under which PD knows the store. */
+export const advertisedAddress = (store: StoreRecord, bases: Bases): string =>
+  addressValues(store, bases)['server.advertise-addr'] || store.listeners.address

@@ -1,0 +1,54 @@
+/** Messages between a node and its stores. They use Node's IPC channel, which no other process can reach. */
+import type { Value } from '../config/fields.js'
+import type { ReadyCheck } from '../http/status-http.js'
+
+/** A store's settings by key, validated by the node and in internal units. */
+export type StoreValues = Readonly<Record<string, Value>>
+
+export interface StartMessage {
+  readonly kind: 'start'
+  readonly nodePid: number
+  readonly values: StoreValues
+  /** The store that the folder must hold; 0: a new one. */
+  readonly storeId: number
+  /** Its share of the machine. `openFiles` 0: no lower limit. */
+  readonly cores: number
+  readonly openFiles: number
+  readonly failpoints: readonly string[]
+}
+
+export interface Pages {
+  readonly ready: readonly ReadyCheck[]
+  readonly metrics: string
+}
+
+export type ToStore =
+  | StartMessage
+  | { readonly kind: 'reload'; readonly values: StoreValues }
+  | { readonly kind: 'stop'; readonly handOverMs?: number | undefined }
+  | { readonly kind: 'get'; readonly page: keyof Pages }
+
+/** A store that serves. The addresses are the advertised ones. */
+export interface ServingStore {
+  readonly storeId: number
+  readonly clusterId: string
+  readonly address: string
+  readonly statusAddress: string
+  readonly grpcAddress: string
+  readonly standardGrpcAddress: string
+}
+
+export interface StoreFailure {
+  /** A StartupCode, or `crashed`. */
+  readonly code: string
+  readonly message: string
+}
+
+export type ToNode =
+  | { readonly kind: 'serving'; readonly store: ServingStore }
+  | { readonly kind: 'failed'; readonly failure: StoreFailure }
+  | { readonly kind: 'alive' }
+  | { readonly kind: 'page'; readonly page: keyof Pages; readonly body: Pages[keyof Pages] | undefined }
+
+/** A store sends `alive` at this interval, while its event loop and its Raft log make progress. */
+export const aliveMs = 5_000

@@ -1,0 +1,102 @@
+/** The status pages of a whole node. */
+import { storeHtml } from '../http/store-html.js'
+import type { NodeState, ReadyCheck, StatusPages } from '../http/status-http.js'
+import { withSections } from '../http/config-page.js'
+import type { LiveConfig } from '../config/live.js'
+import { exposition } from '../metrics/exposition.js'
+import { karstVersion } from '../version.js'
+import type { StoreProcess } from './store-process.js'
+
+/** One store in `/status`, and in the line that `--json` prints. */
+export interface StoreSummary {
+  readonly number: number
+  /** 0 until it has registered. */
+  readonly storeId: number
+  /** That of its process, or `draining`, or `removed`. */
+  readonly state: string
+  /** Why it is in that state; '' while it just serves. */
+  readonly detail: string
+  readonly pid: number | null
+  readonly restarts: number
+  readonly address: string
+  readonly statusAddress: string
+  readonly standardGrpcAddress: string
+  readonly grpcAddress: string
+  readonly dataDir: string
+}
+
+export interface NodeFace {
+  readonly state: NodeState
+  readonly nodeId: string
+  readonly host: string
+  readonly statusAddress: string
+  readonly statusLine: string
+  readonly config: LiveConfig
+  readonly stores: readonly StoreSummary[]
+  /** undefined: the store is no longer meant to run. */
+  processOf(number: number): Pick<StoreProcess, 'page' | 'state'> | undefined
+}
+
+export const storeName = ({ storeId, number }: Pick<StoreSummary, 'storeId' | 'number'>): string =>
+  storeId === 0 ? `new-store-${number}` : `store-${storeId}`
+
+export function nodePages(face: NodeFace): StatusPages {
+  const pd = face.config.values.list('pd.endpoints')
+  return {
+    metrics: { text: () => nodeMetrics(face) },
+    status: () => ({
+      role: 'node', nodeId: face.nodeId, host: face.host, version: karstVersion(), pid: process.pid, state: face.state, pd,
+      uptimeSeconds: Math.round(process.uptime()), stores: face.stores,
+    }),
+    ready: () => nodeReady(face),
+    live: () => [{ name: 'state', ok: face.state !== 'stopping', detail: face.state }],
+    config: () => withSections(face.config.all()),
+    page: ({ method, path }) => {
+      if (method === 'GET') return path === '/' ? { kind: 'html', body: storeHtml(`karst node ${face.host}`, pd) } : undefined
+      const error = 'settings are changed online for each store: use `karst ctl config set store`, or a store\'s address from /status'
+      return path === '/config' ? { kind: 'json', code: 400, body: { code: 'InvalidArgument', error } } : undefined
+    },
+  }
+}
+
+/** A node is ready when all its stores are. */
+async function nodeReady(face: NodeFace): Promise<readonly ReadyCheck[]> {
+  const ofStores = await Promise.all(face.stores.map(async (store): Promise<readonly ReadyCheck[]> => {
+    const [name, running] = [storeName(store), face.processOf(store.number)]
+    const own = { name, ok: running === undefined || running.state === 'serving', detail: store.detail || store.state }
+    if (running?.state !== 'serving') return [own]
+    const checks = await running.page('ready')
+    if (checks === undefined) return [{ name, ok: false, detail: 'does not respond' }]
+    return [own, ...checks.filter(check => check.name !== 'state').map(check => ({ ...check, name: `${name}/${check.name}` }))]
+  }))
+  return [{ name: 'state', ok: face.state === 'serving', detail: face.statusLine }, ...ofStores.flat()]
+}
+
+async function nodeMetrics(face: NodeFace): Promise<string> {
+  const { stores } = face
+  const texts = await Promise.all(stores.map(async ({ number }) => await face.processOf(number)?.page('metrics')))
+  const figures: Record<string, number> = { node_stores: stores.length, node_supervisor_resident_memory_bytes: process.memoryUsage.rss() }
+  for (const [at, { storeId, address, state, restarts }] of stores.entries()) {
+    const labels = `{node="${address}",store="${storeId}"}`
+    figures[`node_store_up${labels}`] = Number(texts[at] !== undefined)
+    figures[`node_store_draining${labels}`] = Number(state === 'draining' || state === 'removed')
+    figures[`node_store_restarts_total${labels}`] = restarts
+  }
+  return mergeExpositions([await exposition(figures, {}), ...texts.filter(text => text !== undefined)])
+}
+
+/**
+ * Joins pages in Prometheus' text format, whose series differ in their labels. The format allows each family only once, with all its
+ * samples together. Only karst's own families are kept, because the others have no labels.
+ */
+export function mergeExpositions(texts: readonly string[]): string {
+  const families = new Map<string, string[]>()
+  for (const family of texts.flatMap(text => text.split(/^(?=# HELP )/m))) {
+    const [head = '', name] = /^# HELP (karst_\S+) .*\n# TYPE .*\n/.exec(family) ?? []
+    const samples = family.substring(head.length).trimEnd()
+    if (name === undefined || samples === '') continue
+    if (!families.has(name)) families.set(name, [head])
+    families.get(name)!.push(`${samples}\n`)
+  }
+  return [...families.values()].flat().join('')
+}

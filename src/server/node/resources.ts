@@ -1,0 +1,70 @@
+/** How many stores a machine gets, and how they share it. */
+import type { Value } from '../config/fields.js'
+import type { ConfigValues } from '../config/load.js'
+import { usableCores } from '../process/cpu-limit.js'
+import { usableMemoryBytes } from '../process/memory-limit.js'
+import { openFilesMax } from '../process/open-files.js'
+import { cacheBytesOf } from '../store/cache-size.js'
+
+export interface Resources {
+  /** Fractional under a CPU quota. */
+  readonly cores: number
+  readonly memoryBytes: number
+  readonly openFiles: number | undefined
+}
+
+const mib = 1 << 20
+/** A store's event loop needs one core, and its syncs, compactions and scans about another. */
+const coresPerStore = 2
+/** For a busy store's heap, caches, memtables and request budgets. */
+const memoryPerStore = 1_536 * mib
+const automaticMax = 16
+/** With fewer, a store would serve only a few dozen clients. The limit is per process, so the stores can exceed it together. */
+const openFilesMin = 1_024
+const workersMax = 8
+
+export const ownResources = (): Resources => ({ cores: usableCores(), memoryBytes: usableMemoryBytes(), openFiles: openFilesMax() })
+
+/** @param disks  each gets a store, as far as the memory allows */
+export function automaticCount({ cores, memoryBytes }: Resources, disks: number): number {
+  const wanted = Math.max(Math.floor(cores / coresPerStore), disks)
+  return Math.max(1, Math.min(wanted, Math.floor(memoryBytes / memoryPerStore), automaticMax))
+}
+
+export function shareOf({ cores, memoryBytes, openFiles }: Resources, count: number): Resources {
+  const files = openFiles === undefined || openFiles === Infinity ? undefined
+    : Math.max(Math.floor(openFiles / count), Math.min(openFiles, openFilesMin))
+  return { cores: cores / count, memoryBytes: memoryBytes / count, openFiles: files }
+}
+
+const upTo = (part: number) => (initial: number, { memoryBytes }: Resources): number => Math.min(initial, memoryBytes * part)
+const same = (initial: number): number => initial
+
+/** The keys whose configured value is a total for the node. Each function gives a store's value when the key is not set, or is 0. */
+const defaults: Readonly<Record<string, (initial: number, share: Resources, count: number) => number>> = {
+  'storage.block-cache.capacity': (_initial, share) => cacheBytesOf(0, share.memoryBytes),
+  'coprocessor.column-cache-capacity': upTo(1 / 8),
+  'rocksdb.write-buffer-size': upTo(1 / 8),
+  'raft-engine.cache-size': upTo(1 / 8),
+  'coprocessor.workers': (_initial, share) => Math.min(workersMax, Math.ceil(share.cores)),
+  'rocksdb.max-background-jobs': same,
+  'server.snap-io-max-bytes-per-sec': (initial, _share, count) => initial / count,
+  'server.concurrent-send-snap-limit': same,
+  'server.request-memory': same,
+  'server.waiting-request-memory': same,
+  'server.answer-memory': same,
+  'server.unfinished-frame-memory': same,
+  'raftstore.capacity': same,
+}
+
+export const dividedKeys: readonly string[] = Object.keys(defaults)
+
+/** One store's part of each divided key. */
+export function dividedValues(values: ConfigValues, resources: Resources, count: number): Record<string, Value> {
+  const share = shareOf(resources, count)
+  return Object.fromEntries(values.schema.fields.filter(({ key }) => key in defaults).map(({ key, min = 0 }) => {
+    const total = values.number(key)
+    const part = values.isGiven(key) && total > 0 ? total / count : defaults[key]!(total, share, count)
+    return [key, part === 0 ? 0 : Math.max(1, min, Math.floor(part))]
+  }))
+}
