@@ -28,7 +28,7 @@ export interface Summary {
 /** The time of its timestamp in UTC, so that names sort by age: `20260131-235959-123`. */
 export const nameOf = (ts: Ts): string => new Date(physicalOf(ts)).toISOString().replace(/[-:Z]/g, '').replace(/[T.]/g, '-')
 
-/** Newest first. */
+/** The backup folders of a location, newest first. */
 export const backupFolders = async (storage: BackupStorage): Promise<BackupFolder[]> =>
   (await storage.folders()).filter(name => /^\d{8}-\d{6}-\d{3}$/.test(name)).sort().reverse().map(name => new BackupFolder(storage, name))
 
@@ -41,7 +41,7 @@ export function summaryOf({ folder, manifest: { ts, clusterId, base, files } }: 
   }
 }
 
-/** Oldest first. It checks manifests and file sizes, but reads no data. */
+/** Lists the backups, oldest first. It checks manifests and file sizes, but reads no data. */
 export async function listBackups(storage: BackupStorage): Promise<Summary[]> {
   const found = new Map<string, Summary>()
   for (const folder of (await backupFolders(storage)).reverse()) {

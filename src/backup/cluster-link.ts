@@ -33,7 +33,7 @@ export interface LinkParts {
   readonly pd: PdClient
   /** Opens a new channel to a store or a PD member. */
   readonly openChannel: (address: string) => RpcChannel
-  /** For one request with its retries. */
+  /** The time limit for one request with its retries. */
   readonly timeoutMs: number
 }
 
@@ -57,7 +57,7 @@ export class ClusterLink {
   readonly router: Router
   /** The last raw keyspace, which holds the cluster's own records. */
   readonly metadata: RawClient
-  /** For one request with its retries. */
+  /** The time limit for one request with its retries. */
   readonly timeoutMs: number
   readonly close: () => void
   readonly #parts: LinkParts

@@ -16,7 +16,7 @@ export interface Contents {
   /** Every backup has all raw rows and etcd keys, so only those of the last one count. */
   readonly raw: FileSet
   readonly etcd: FileSet
-  /** Of the transactional keys after the last step. */
+  /** The digest of the transactional keys after the last step. */
   readonly digest: KeyDigest
   readonly spaces: readonly Space[]
 }

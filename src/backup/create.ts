@@ -81,7 +81,7 @@ async function checkNotRestoring(link: ClusterLink): Promise<void> {
   if (record !== undefined) throw new BackupError('RestoreUnfinished', `cannot back up: ${unfinishedRestoreText(record)}`)
 }
 
-/** Also checks that the location lists what it has stored, before any data is sent there. */
+/** Writes the plan, and checks that the location lists what it has stored, before any data is sent there. */
 async function writePlan(folder: BackupFolder, plan: Plan): Promise<void> {
   await folder.writeDocument(planPath, plan)
   if ((await folder.storage.sizes(folder.name)).has(planPath)) return

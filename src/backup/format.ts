@@ -21,12 +21,12 @@ export type FileKind = 'put' | 'delete' | 'raw' | 'etcd'
 
 export interface DataFile {
   readonly kind: FileKind
-  /** Of the stored file, which is named after it. */
+  /** The SHA-256 of the stored file, which is named after it. */
   readonly sha256: string
   readonly storedBytes: number
   readonly bytes: number
   readonly rows: number
-  /** In hex. Except in an etcd file, all keys are in its space. */
+  /** The file's first key, in hex. Except in an etcd file, all keys are in its space. */
   readonly firstKey: string
 }
 
@@ -34,11 +34,11 @@ interface Header {
   /** Timestamps and the cluster id are decimal. */
   readonly ts: string
   readonly clusterId: string
-  /** Of an incremental backup: the one whose changes it continues. */
+  /** For an incremental backup: the backup whose changes it continues. */
   readonly base?: { readonly name: string; readonly ts: string }
 }
 
-/** Written first. */
+/** The plan of a backup, which is written first. */
 export interface Plan extends Header {
   /** Bounds are engine keys in hex. */
   readonly ranges: readonly { readonly kind: RowKind; readonly start: string; readonly end: string }[]
@@ -47,7 +47,7 @@ export interface Plan extends Header {
 /** Written when a range of the plan is finished. The digests cover its transactional keys at `ts` and at the base's timestamp. */
 export interface Part { readonly files: readonly DataFile[]; readonly digest: KeyDigest; readonly baseDigest: KeyDigest }
 
-/** Written last. A backup without it is incomplete. */
+/** The manifest of a backup, which is written last. A backup without it is incomplete. */
 export interface Manifest extends Header {
   readonly karstVersion: string
   /** The API version of the standard ports. */
@@ -58,7 +58,7 @@ export interface Manifest extends Header {
   readonly files: readonly DataFile[]
 }
 
-/** At the top of a location. */
+/** The identity record at the top of a location. */
 export interface LocationIdentity { readonly id: string; readonly clusterId: string }
 
 type Document = Plan | Part | Manifest | LocationIdentity

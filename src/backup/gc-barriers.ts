@@ -77,7 +77,7 @@ export class GcBarriers {
     await this.#pd.dropGcBarrier(owner).catch((error: unknown) => { ignore(error, 'it expires') })
   }
 
-  /** For a failure that leaves nothing to resume. */
+  /** Drops the barrier and throws, after a failure that leaves nothing to resume. */
   async dropAndThrow(error: unknown): Promise<never> {
     await this.drop()
     throw error

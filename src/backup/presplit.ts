@@ -10,7 +10,7 @@ import type { ClusterLink } from './cluster-link.js'
 import { fileBytes } from './format.js'
 import type { DataFile } from './format.js'
 
-/** Below the default size at which a store splits a region. */
+/** The target size of a pre-split region: below the default size at which a store splits a region. */
 const regionBytesMax = 64 << 20
 const regionsPerStore = 2
 const splitKeysMax = 128

@@ -12,7 +12,7 @@ import type { ConstraintOp } from '../pd/core/rules/rule.js'
 import type { StoreMeta } from '../wire/messages.js'
 
 export interface PlacementPlan {
-  /** For one SetPlacement request. */
+  /** The changes for one SetPlacement request. */
   readonly changes: readonly object[]
   readonly warnings: readonly string[]
 }

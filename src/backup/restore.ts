@@ -30,14 +30,14 @@ export interface RestoreOptions extends WorkOptions {
   readonly name?: string | undefined
   /** Also restore placement rules and etcd keys. */
   readonly withMetadata: boolean
-  /** Of comparing the target with the backup. `onProgress` is that of writing. */
+  /** Reports the progress of comparing the target with the backup. `onProgress` reports that of writing. */
   readonly onCompareProgress?: WorkOptions['onProgress']
 }
 
 export interface Restored {
   readonly name: string
   readonly ts: string
-  /** Of all files of the chain, so a key that an incremental backup has changed counts more than once. */
+  /** The rows of all files of the chain, so a key that an incremental backup has changed counts more than once. */
   readonly rows: number
   readonly bytes: number
   /** The number of keys that were read back from the target and compared. */

@@ -2,7 +2,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 
 export interface WorkOptions {
   readonly concurrency: number
-  /** Of uncompressed rows, over all tasks. 0: no limit. */
+  /** The rate limit in bytes of uncompressed rows, over all tasks. 0: no limit. */
   readonly bytesPerSecond: number
   readonly onProgress?: ((progress: Progress) => void) | undefined
   /** Stops the work after the requests in flight. It can be resumed. */

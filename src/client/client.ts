@@ -38,7 +38,7 @@ export interface ClientOptions {
 /** The dependencies of a client. The simulator and tests supply their own. */
 export interface ClientParts {
   readonly env: Env
-  /** Closed with the client. */
+  /** The PD client, which is closed with the client. */
   readonly pd: PdClient
   readonly openChannel: (address: string) => RpcChannel
   /** Lets the client reach a store through another one. Default: it does not. */

@@ -59,7 +59,7 @@ interface Link {
   /** It was found unreachable, and has not responded to a ping since. */
   wasLost: boolean
   detour: Detour | undefined
-  /** From its last ping. Infinity: it cannot obtain timestamps. */
+  /** The store's round-trip time to PD, from its last ping. Infinity: it cannot obtain timestamps. */
   pdRoundTripMs: number
   pingedAtMs: number
   /** Callbacks that wait for the current dial; undefined if there is none. */

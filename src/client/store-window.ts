@@ -1,7 +1,7 @@
 import { transportLimits } from '../transport/limits.js'
 import { Fifo } from './fifo.js'
 
-/** Just below a channel's own limit, which leaves room for pings. */
+/** The limit of requests in flight is just below a channel's own limit, which leaves room for pings. */
 const inFlightMax = transportLimits.requestsInFlightMax - 384
 
 /**

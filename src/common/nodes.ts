@@ -22,7 +22,7 @@ interface Labelled {
 export interface StoreGroup<Store> {
   /** The `host` label; without one the node id, or `store-ID`. */
   readonly name: string
-  /** In the order given. */
+  /** The node's stores, in the order given. */
   readonly stores: readonly Store[]
 }
 

@@ -14,12 +14,15 @@ export interface Client {
 export const isLimited = ({ identity }: Pick<Client, 'identity'>): boolean => identity !== undefined && identity.role !== 'admin'
 export const holderOf = (client: Client): string => isLimited(client) ? `CN=${client.identity!.commonName}` : client.remote
 
-/** Seven eighths, so that a lone client has nearly the whole table, and the next one still finds something. */
+/**
+ * A client's share is seven eighths of what is available, so a lone client has nearly the whole table and the next one still finds
+ * something.
+ */
 export const shareOf = (available: number): number => Math.ceil(available * 7 / 8)
 
 export interface Usage {
   readonly total: number
-  /** By all certificates below admin. */
+  /** The amount held by all certificates below admin. */
   readonly limited: number
 }
 
@@ -76,7 +79,7 @@ export class Quota implements Usage {
 
   release(client: Client, amount = 1): void { this.#shareOf(client).change(-amount) }
 
-  /** For a connection to keep. It closes the share when it ends. */
+  /** Opens a share for a connection, which closes it when it ends. */
   open(client: Client): Share {
     const share = isLimited(client) ? this.#shareOf(client) : new Share(this, kindOf(client))
     share.users++

@@ -11,7 +11,7 @@ export interface RestoreRecord {
   readonly clusterId: string
   readonly ts: string
   readonly name: string
-  /** As arguments of `karst backup`, quoted for a shell. */
+  /** The backup's location, as arguments of `karst backup`, quoted for a shell. */
   readonly location: string
   /** The commit timestamp of the full backup's rows. Each incremental backup takes the next one. */
   readonly firstTs: string

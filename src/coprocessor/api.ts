@@ -16,7 +16,7 @@ export interface Program {
 }
 
 export interface CoprocessorRequest {
-  /** Whose quota it counts for. Absent: nobody's. */
+  /** The client whose quota the request counts against, if any. */
   readonly client?: Client | undefined
   readonly context: RequestContext
   readonly at: ReadAt
@@ -32,7 +32,7 @@ export interface CoprocessorRequest {
   readonly pagingSize: number
   /** The `dataVersion` of a response to the same request that the client has cached. */
   readonly cachedVersion: number | undefined
-  /** Monotonic. */
+  /** The deadline, in monotonic time. */
   readonly deadlineAtMs: number
 }
 

@@ -38,7 +38,7 @@ interface Running {
   readonly startMs: number
   /** What to undo when it ends. */
   readonly cleanups: (() => void)[]
-  /** Only the first call counts. */
+  /** Completes the request. Only the first call counts. */
   readonly finish: (result: CoprocessorResult) => void
 }
 

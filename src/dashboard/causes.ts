@@ -12,7 +12,7 @@ const storeKinds: Readonly<Record<string, string>> = {
   'store-clock': 'have a clock that differs from PD\'s', 'store-unheard': 'have not reported since PD\'s election',
   'store-offline': 'are offline: their replicas are being moved away',
 }
-/** These are covered by the figures of `Availability` and by the stores' conditions. */
+/** Problem kinds that `Availability` and the stores' conditions already show. */
 const covered = ['store-down', 'store-disconnected', 'region-without-leader', 'region-missing-replicas', 'region-down-replicas', 'hole']
 const order = ['regions-unavailable', 'hole', 'stores-silent', 'members-silent', 'store-disk-full', 'regions-under-replicated']
 

@@ -26,7 +26,7 @@ const kinds = { reads: /^(Raw|Kv).*(Get|GetTtl|Scan)$/, writes: /^Raw.*(Put|Dele
 type Pair<T> = { readonly reads: T; readonly writes: T }
 const both = <T>(of: (kind: keyof typeof kinds) => T): Pair<T> => ({ reads: of('reads'), writes: of('writes') })
 
-/** Per second. */
+/** A store's rates, per second. */
 export interface Rates extends CoprocessorRates, Readonly<Record<`${keyof typeof kinds}${'' | 'Ok' | 'Failed'}`, number>> {}
 
 export const ageOf = (txn: Ts, nowMs: number): TxnAge => ({ txn: String(txn), ageMs: Math.max(0, nowMs - physicalOf(txn)) })

@@ -8,7 +8,7 @@ import { rounded } from './format.js'
 export interface ZonedStore {
   readonly storeId: StoreId
   readonly zone: string
-  /** From its last heartbeat. Undefined if the store is silent, or of a release that reports none. */
+  /** The store's links, from its last heartbeat. Undefined if the store is silent, or of a release that reports none. */
   readonly links: readonly PeerLink[] | undefined
   readonly reportedAtMs: number
 }
@@ -19,13 +19,13 @@ interface Rates { sent: number; received: number; saved: number }
 interface Report {
   readonly links: readonly PeerLink[]
   readonly atMs: number
-  /** By the other zone. Undefined until the store has reported twice. */
+  /** The rates by the other zone. Undefined until the store has reported twice. */
   readonly rates: ReadonlyMap<string, Rates> | undefined
   /** By the other zone, if the store is connected to it: the lowest round-trip time, or Infinity if none is measured yet. */
   readonly rttsMs: ReadonlyMap<string, number>
 }
 
-/** Enough for all pairs of eight zones. Beyond that the busiest are kept. */
+/** The link limit is enough for all pairs of eight zones. Beyond that the busiest are kept. */
 export const zoneLinksMax = 56
 
 const compare = (left: string, right: string): number => Number(left > right) - Number(left < right)

@@ -29,7 +29,7 @@ interface SegmentUse {
   live: number
 }
 
-/** As in native/raft_log/raft_log_gc.cc. */
+/** Has the same value as in native/raft_log/raft_log_gc.cc. */
 const youngSegments = 2
 const aliveShare = 4
 const movableBytesMax = 256 << 10

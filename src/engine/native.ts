@@ -77,7 +77,10 @@ export interface Addon {
   logWaitsMs(): number
   crc32c(bytes: Uint8Array, seed?: number): number
 
-  /** Once for each thread. The events lie between `start` and `end` of the last buffer that was passed. */
+  /**
+   * Registers the HTTP/2 event callback, once for each thread. The events lie between `start` and `end` of the last buffer that was
+   * passed.
+   */
   http2Start(onEvents: (start: number, end: number, buffer: Buffer | undefined) => void): void
   /** @param fd  is duplicated. -1: use http2Receive, `output` events and http2Drained. @returns a connection; 0: `fd` cannot be used */
   http2Open(fd: number, windowBytes: number, streamsMax: number): number

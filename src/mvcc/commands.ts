@@ -6,7 +6,7 @@ export interface Mutation {
   /** Insert is a Put that requires the key to be absent. CheckNotExists requires the same and writes nothing. */
   readonly op: 'Put' | 'Del' | 'Lock' | 'Insert' | 'CheckNotExists'
   readonly key: Uint8Array
-  /** For Put and Insert. */
+  /** The value, for Put and Insert. */
   readonly value: Uint8Array
   readonly assertion: Assertion
   /**

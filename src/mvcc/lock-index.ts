@@ -12,7 +12,7 @@ import { typeOf } from './record-bytes.js'
 /** A transaction with this many locks in one region is large, and its further locks are not tracked individually. */
 export const largeLocksMin = 1_024
 const recordHeaderBytes = 12
-/** Small, because an abandoned transaction keeps its sample for long. */
+/** The slab is small, because an abandoned transaction keeps its sample for long. */
 const slab = new ByteSlab(4 << 10)
 
 /** A transaction that has prewritten keys in this region and is not known to have finished. */

@@ -15,7 +15,7 @@ export interface LockScan {
   /** [start, end) in engine keys; empty end: no bound. */
   readonly start: Uint8Array
   readonly end: Uint8Array
-  /** Only locks whose start timestamp is at or below this. */
+  /** Selects only locks whose start timestamp is at or below this. */
   readonly maxTs: Ts
   /** If set, only locks of these transactions. */
   readonly startTs: readonly Ts[] | undefined

@@ -162,7 +162,7 @@ export class PastChanges {
     return kept
   }
 
-  /** Valid when it is done. */
+  /** The backlog, which is valid once the scan is done. */
   get result(): Backlog {
     return new Backlog(this.#cursor, this.#last === undefined ? afterAll(this.#upTo) : cursorAt(changeAt(this.#last)), this.#runs[0] ?? [])
   }

@@ -22,7 +22,7 @@ const nameOf = ({ start, end }: Range): string => `${start.length} ${textKey(sta
 
 /** Finds the ranges that contain a key, and compares only those that share a prefix with it. */
 export class RangeIndex<Item extends Range> {
-  /** By the length of the prefix, the prefix, and the range. */
+  /** Range groups, indexed by the length of the prefix, the prefix, and the range. */
   readonly #groups = new Map<number, Map<string, Map<string, RangeGroup<Item>>>>()
 
   add(item: Item): void {

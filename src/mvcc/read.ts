@@ -78,7 +78,7 @@ export interface ReadStatistics {
 }
 
 export interface GetAnswer {
-  /** In the order of the requested keys. Keys that do not exist are omitted. */
+  /** The rows, in the order of the requested keys. Keys that do not exist are omitted. */
   readonly rows: readonly ReadRow[]
   /** How many of the requested keys were read before bytesMax was reached; at least one if any was requested. */
   readonly keysRead: number

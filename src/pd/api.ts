@@ -37,13 +37,13 @@ export interface GcBarrierRequest {
   readonly ts: Ts
   /** Whole milliseconds. */
   readonly ttlMs: number
-  /** Shown to operators who check what holds back garbage collection. */
+  /** A reason that is shown to operators who check what holds back garbage collection. */
   readonly reason: string
 }
 
 /** What a client knows about its way to PD. */
 export interface PdPath {
-  /** To the leader; undefined until it has been measured. */
+  /** The round-trip time to the leader; undefined until it has been measured. */
   readonly roundTripMs: number | undefined
   /** How many requests went through another member. */
   readonly forwardedRequests: number

@@ -13,7 +13,7 @@ import type { TsoConfig } from './core/tso.js'
 
 /** PD's settings. Names in backticks are the configuration keys, which match those of TiKV's PD. Times are in ms and sizes in bytes. */
 export interface PdConfig extends TsoConfig, LivenessConfig, ReplicaConfig, OperatorConfig, MergeConfig, GcConfig, ScheduleConfig {
-  /** `tick-interval`. */
+  /** The setting `tick-interval`. */
   readonly tickMs: number
   /** PD only replicates a change of it. Each member's process applies it. */
   readonly logLevel: LogLevel

@@ -26,7 +26,7 @@ interface Waiting {
   readonly done: Done
 }
 
-/** Below the least lead that the oracle allows, so that waiting loses no timestamps. */
+/** The retry interval is below the least lead that the oracle allows, so that waiting loses no timestamps. */
 const retryMs = 5
 const busy = (reason: string): ServerError => ({ kind: 'ServerIsBusy', reason, backoffMs: 50 })
 
@@ -34,7 +34,7 @@ const busy = (reason: string): ServerError => ({ kind: 'ServerIsBusy', reason, b
 export class TsoQueue {
   readonly #ports: TsoQueuePorts
   readonly #quota: Quota
-  /** By holder. The one that was served last is the last. */
+  /** The queue of each holder. The holder that was served last comes last. */
   readonly #lines = new Map<string, Waiting[]>()
   /** The smallest request that is first in its line. */
   #leastCount = Infinity

@@ -30,7 +30,7 @@ export interface Status {
   readonly leadTransferee: NodeId
   readonly electionElapsed: number
   readonly config: TrackerConfig
-  /** In ascending order of id. Empty unless this node is the leader. */
+  /** The members' progress, in ascending order of id. Empty unless this node is the leader. */
   readonly progress: ReadonlyMap<NodeId, ProgressStatus>
 }
 

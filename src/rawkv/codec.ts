@@ -217,7 +217,7 @@ export function liveLength(bytes: Uint8Array, from: number, end: number, nowMs: 
 export const isWellFormed = (stored: Uint8Array): boolean =>
   stored.at(-1) === 0 || (stored.at(-1) === flagExpiry && stored.length >= storedTailBytes)
 
-/** Never throws: a malformed value has not expired. */
+/** Whether a stored value has expired. Never throws: a malformed value has not expired. */
 export const isExpired = (stored: Uint8Array, nowMs: number): boolean =>
   isWellFormed(stored) && liveLength(stored, 0, stored.length, nowMs) < 0
 

@@ -74,7 +74,7 @@ export interface ClientSettings {
 
 /** A cluster that runs in this process. Stores and PD members are selected by their index, from 0. */
 export interface Cluster {
-  /** For karst's clients and for TiKV's. */
+  /** PD's addresses, for karst's clients and for TiKV's. */
   readonly pdAddresses: readonly string[]
   /** The HTTP address of each PD member. The dashboard is at `/`. */
   readonly pdStatusAddresses: readonly string[]
@@ -101,7 +101,7 @@ export interface Cluster {
 
 const startMsMax = 60_000
 const portAttemptsMax = 5
-/** Longer timers would overflow. */
+/** The longest delay that a timer accepts. Longer ones would overflow. */
 const timerMsMax = 2 ** 31 - 1
 
 const preferred = (ports: readonly number[] | undefined, count: number): number[] =>

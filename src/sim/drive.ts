@@ -3,7 +3,7 @@ import { GlobalsGuard } from './guard.js'
 import type { Scheduler } from './scheduler.js'
 
 const eventsPerSlice = 4_000
-/** In real time. A guard with a timeout should measure one event, not how busy the machine is. */
+/** The limit of a slice, in real time. A guard with a timeout should measure one event, not how busy the machine is. */
 const sliceMsMax = 100
 
 /** Node's internal function that drains microtasks after a macrotask. It is undocumented, but five times faster than a real loop turn. */

@@ -11,7 +11,7 @@ export interface Simulator {
   readonly runSeed: typeof runSeed
   readonly runTwice: typeof runTwice
   readonly report: typeof report
-  /** It contains injected bugs, so a search over many seeds ends at the first failure. */
+  /** The build contains injected bugs, so a search over many seeds ends at the first failure. */
   readonly hasBugs: boolean
   /** One of the bugs shows only with `--disks`. */
   readonly needsDiskFaults: boolean

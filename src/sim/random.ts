@@ -43,7 +43,7 @@ export class SimRandom implements Random {
   }
 
   chance(probability: number): boolean { return this.float() < probability }
-  /** Uniform in [low, high). */
+  /** Returns a uniform random number in [low, high). */
   between(low: number, high: number): number { return low + this.float() * (high - low) }
   /** Exponential with this mean: many short ones, a few very long. */
   exponential(mean: number): number { return -Math.log(1 - this.float()) * mean }

@@ -147,7 +147,7 @@ interface Segment {
 class End implements Connection, Sender {
   handler: ConnectionHandler | undefined
   isClosed = false
-  /** Accepted by `send` and not yet delivered. */
+  /** The bytes accepted by `send` and not yet delivered. */
   inFlightBytes = 0
   /** What has arrived at this end of an incomplete message. */
   pendingBytes = 0
@@ -380,6 +380,6 @@ class Stream {
     }
   }
 
-  /** Deferred, so that `close()` does not call back into its caller. */
+  /** Reports a close. It is deferred, so that `close()` does not call back into its caller. */
   #say(end: End, reason: string): void { end.env.post(0.01, () => { end.handler?.onClose(reason) }) }
 }

@@ -40,7 +40,7 @@ export interface RpcChannel {
   onSilent?: (() => void) | undefined
   /** Closes the connection as if it had failed. Calls that were sent have an unknown outcome. The next call reconnects. */
   breakOff?(reason: string): void
-  /** Never rejects. Calls made in one event-loop iteration are sent together. */
+  /** Sends a request. Never rejects. Calls made in one event-loop iteration are sent together. */
   call<N extends RpcName>(name: N, request: Requests[N], options: CallOptions): Promise<CallResult<N>>
   /** Like `call`, without a promise, for hot paths. `done` runs exactly once, and never before `send` returns. */
   send<N extends RpcName>(name: N, request: Requests[N], options: CallOptions, done: (result: CallResult<N>) => void): void

@@ -70,7 +70,7 @@ export const transportLimits = {
 
 /** Memory and time limits for all clients of one server together. They are configured under `server.…`, or by PD's own keys. */
 export interface ServerBudgets {
-  /** Reserved and unread responses. Large reads wait until their response fits. */
+  /** The budget for reserved and unread responses. Large reads wait until their response fits. */
   readonly answerBytesMax: number
   /** Requests that are being processed. Above it, new ones get ServerIsBusy. */
   readonly requestBytesMax: number

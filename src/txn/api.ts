@@ -21,7 +21,7 @@ export interface RangeReadOutcomes {
   readonly seen: (view: RegionView, at: ReadAt) => void
 }
 
-/** For services that read MVCC records themselves. */
+/** Range reads, for services that read MVCC records themselves. */
 export interface RangeReads {
   /**
    * Does what must precede any transactional read: validates the timestamp, checks the epoch, confirms the lease or obtains a read index,

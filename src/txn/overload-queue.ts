@@ -10,7 +10,7 @@ const waitMsMax = 1_000
 export class OverloadQueue {
   readonly #env: Env
   readonly #isBusy: () => boolean
-  /** In arrival order. */
+  /** The waiting commands, in arrival order. */
   readonly #waiting = new Set<Waiting>()
   #isLooking = false
 

@@ -10,7 +10,7 @@ import { regionFaultKinds, RegionFaults } from './region-faults.js'
 import { disturbances } from './relays.js'
 import { patienceMs, sleep, waitFor } from './waiting.js'
 
-/** These need relays in front of the stores. */
+/** The fault kinds that need relays in front of the stores. */
 export const relayFaultKinds = ['partition', 'partition-leader', ...disturbances] as const
 /** The faults that work on loopback. */
 export const faultKinds = [
@@ -46,7 +46,7 @@ export interface NemesisOptions {
   readonly keys: readonly Uint8Array[]
 }
 
-/** Added to the random duration, so that most partitions outlast an election. */
+/** The least duration of a partition. It is added to the random duration, so that most partitions outlast an election. */
 const partitionMsMin = 1_500
 
 /** Kills, pauses, partitions and restarts the processes of a cluster, one fault at a time, and reports whether each took effect. */

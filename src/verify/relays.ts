@@ -91,7 +91,7 @@ export class Relays {
     source.on('close', () => { passing = passing.then(() => { target.destroySoon() }) })
   }
 
-  /** Never rejects. */
+  /** Passes bytes on to the target. Never rejects. */
   async #pass(bytes: Buffer, target: Socket, passage: Passage): Promise<void> {
     if (this.#isCut(passage)) await new Promise<void>(goOn => this.#halted.push(goOn))
     if (this.#disturbed === undefined) return await write(target, bytes)

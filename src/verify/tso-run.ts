@@ -15,7 +15,7 @@ import type { Conclusion } from './verdict.js'
 import { patienceMs, sleep, waitFor } from './waiting.js'
 
 export interface TsoRunOptions {
-  /** At least three members, with relays and `settableClocks`. */
+  /** A cluster of at least three members, with relays and `settableClocks`. */
   readonly cluster: ProcessCluster
   /** The number of faults. The kinds take turns. */
   readonly rounds: number

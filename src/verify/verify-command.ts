@@ -80,15 +80,15 @@ Exit codes: 0 passed, 1 a violation, 2 usage error, 3 inconclusive ("void"): too
 const defaultFaults: readonly FaultKind[] = ['kill', 'kill-leader', 'pause', 'pause-leader', 'kill-all']
 const defaultTxnFaults: readonly FaultKind[] = ['kill-leader', 'pause-leader', 'transfer', 'split', 'kill-all']
 const defaultTargets: readonly FaultKind[] = ['kill', 'kill-leader', 'kill-all']
-/** Far below the rate of any machine. With less, too few operations ran to expose a bug. */
+/** The least rate of a valid run, far below that of any machine. With less, too few operations ran to expose a bug. */
 const okPerSecondMin = 20
-/** Lower, because a transaction takes up to ten requests and waits for others. */
+/** The least transaction rate is lower, because a transaction takes up to ten requests and waits for others. */
 const txnsPerSecondMin = 5
 
 /** The flag with which `verify hosts` restarts itself in a new network namespace. */
 const inOwnNetwork = '--in-own-network'
 
-/** `karst verify` */
+/** Registers the command `karst verify`. */
 export function register(program: Command): void {
   const verify = program.command('verify').description('check the consistency of a real cluster under injected faults')
     .addHelpText('after', help)

@@ -15,7 +15,7 @@ export interface RequestContext {
   readonly timeoutMs: number
   /** Rarely used fields, kept separate so that other requests do not pay for them. */
   readonly extras?: RequestExtras | undefined
-  /** Not sent over the wire. The store that serves the request adds it. */
+  /** The request's trace. It is not sent over the wire: the store that serves the request adds it. */
   readonly trace?: RequestTrace | undefined
 }
 

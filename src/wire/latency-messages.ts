@@ -12,7 +12,7 @@ export interface RequestLatencies extends Latencies {
   readonly kind: string
   /** How many of `count` returned a ServerError. */
   readonly errors: number
-  /** Those of `buckets` that failed, with a ServerError or a key error. Absent from release 290b2f5. */
+  /** The requests of `buckets` that failed, with a ServerError or a key error. Absent from version 0.1.0. */
   readonly failedBuckets?: readonly number[] | undefined
 }
 
@@ -51,7 +51,7 @@ export interface StoreVitals {
   readonly slowThresholdMs: number
   /** The kinds of request that were received at least once. */
   readonly requests: readonly RequestLatencies[]
-  /** Slowest first. */
+  /** The slow requests, slowest first. */
   readonly slow: readonly SlowRequest[]
   readonly process?: ProcessLoad | undefined
   readonly coprocessor?: CoprocessorLoad | undefined

@@ -30,7 +30,7 @@ export interface GcStatus {
   readonly lifeTimeMs: number
   /** PD's current timestamp. */
   readonly now: Ts
-  /** Lowest timestamp first. */
+  /** The barriers, lowest timestamp first. */
   readonly barriers: readonly GcBarrier[]
   /** A description of what holds the safe point back, or '' if nothing does. */
   readonly heldBy: string

@@ -77,7 +77,7 @@ export interface TxnRequests {
   KvCommit: InRegion & CommitRequest
   KvCleanup: InRegion & CleanupRequest
   KvBatchRollback: InRegion & BatchRollbackRequest
-  /** In engine keys. */
+  /** The bounds are engine keys. */
   KvScanLock: InRegion & { readonly start: Uint8Array; readonly end: Uint8Array; readonly maxTs: Ts; readonly locksMax: number }
   /** Without keys: all locks of these transactions in this region. */
   KvResolveLock: InRegion & { readonly fates: readonly TxnFate[]; readonly keys: readonly Uint8Array[] }
@@ -148,7 +148,7 @@ export interface TxnResponses {
   KvBufferGet: { readonly rows: PackedRows; /** Keys examined. */ readonly keysRead: number }
   /** `at`: an index into `began`. `chain`: the cycle, from the transaction that it waits for back to itself. */
   ReportWaits: { readonly deadlocks: readonly { readonly at: number; readonly chain: readonly WaitForEntry[] }[] }
-  /** Longest first. */
+  /** The lock queues, longest first. */
   ListLockWaits: { readonly queues: readonly LockQueue[] }
   /** `blocked`: the errors for the read at index `at`, caused by locks that only the leader has. */
   KvReadIndex: WithReadTs & {

@@ -11,7 +11,7 @@ export interface S3Options {
   readonly bucket: string
   /** Empty, or ending in `/`. */
   readonly prefix: string
-  /** Of a server other than AWS. */
+  /** The URL of a server other than AWS. */
   readonly endpoint: string | undefined
   /** Whether that server's buckets are addressed by path. Default: true. */
   readonly isPathStyle?: boolean
@@ -21,7 +21,7 @@ export interface S3Options {
   readonly credentials: S3ClientConfig['credentials'] | undefined
   /** The time limit of one request with its retries. For `stream`, it starts again with each new chunk. */
   readonly retryMs: number
-  /** For written objects. An empty string leaves the bucket's default. */
+  /** Options for written objects. An empty string leaves the bucket's default. */
   readonly upload?: Readonly<Record<'storageClass' | 'sse' | 'sseKmsKeyId' | 'acl', string>>
   /** A remote client chose the endpoint. Requests then have a Via header, so that a karst node never trusts them as its own machine's. */
   readonly isOnBehalf?: boolean
@@ -38,7 +38,7 @@ const defaultRegion = 'us-east-1'
 const pauseMsMax = 2_000
 /** A connection that is silent for a third of the time limit, and at least for this long, is closed and its request is sent again. */
 const silenceMsMin = 10_000
-/** As many as `--concurrency` allows. */
+/** Allows as many sockets as `--concurrency` can use. */
 const agent = { maxSockets: 64 }
 
 type RetryStrategy = Extract<S3ClientConfig['retryStrategy'], { readonly acquireInitialRetryToken: unknown }>
@@ -70,7 +70,7 @@ function openClient({ endpoint, region, credentials, retryMs, isPathStyle = true
   })
 }
 
-/** Of one request: its time limit, why its last attempt failed, and the credentials that it has sent. */
+/** The state of one request: its time limit, why its last attempt failed, and the credentials that it has sent. */
 interface Attempts {
   readonly abortSignal: AbortSignal
   readonly extendLimit: () => void
@@ -79,7 +79,7 @@ interface Attempts {
 }
 
 interface AttemptOptions {
-  /** Added to the signed request. */
+  /** Headers that are added to the signed request. */
   readonly headers: Readonly<Record<string, string>>
   readonly consume?: (body: Readable) => Promise<void>
 }

@@ -17,7 +17,7 @@ import type { Statement } from './txn-syntax.js'
 /** The line of a script that is being read or run. */
 interface Place { readonly file: string; line: number | undefined }
 
-/** Long enough for someone who is thinking at the prompt. */
+/** The idle limit of an interactive transaction: long enough for someone who is thinking at the prompt. */
 const idleMs = 30 * 60_000
 
 const help = `

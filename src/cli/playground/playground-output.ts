@@ -27,7 +27,7 @@ export interface NodeRow {
   readonly pid: number
   readonly storeId?: number
   readonly dataDir?: string
-  /** Only with `--geo`. */
+  /** The node's zone; set only with `--geo`. */
   readonly zone?: string
 }
 

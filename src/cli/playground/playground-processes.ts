@@ -47,7 +47,7 @@ export interface PlaygroundPlan {
 interface ChildPlan {
   readonly kind: 'pd' | 'store'
   readonly name: string
-  /** Excludes the flags that only work under a playground parent. */
+  /** The node's arguments, without the flags that only work under a playground parent. */
   readonly args: readonly string[]
   readonly site?: { readonly network: ZoneNetwork; readonly zone: string }
 }

@@ -7,7 +7,7 @@ import { tableLimits } from './schema.js'
 import type { Column, Index, Schema, TableDefinition } from './schema.js'
 import { bytesOf, describe, isColumnType, isRecord } from './values.js'
 
-/** Stored as JSON. A column's or an index's id is its position plus one. */
+/** A table's definition, stored as JSON. A column's or an index's id is its position plus one. */
 interface Stored {
   readonly id: number
   readonly columns: readonly (readonly [name: string, spec: string])[]

@@ -22,7 +22,7 @@ const backslash = 0x5c
 
 /** A function of all rows of a group, with a result of type T. */
 export class Aggregate<T> {
-  /** Only the compiler uses it. */
+  /** Carries the value type for the compiler; it has no value at run time. */
   declare readonly valueType?: T
 
   constructor(readonly name: 'count' | 'sum' | 'avg' | 'min' | 'max', readonly argument: Term) {}
@@ -33,7 +33,7 @@ export const count = (): Aggregate<number> => new Aggregate('count', constantTer
 
 /** A value of type T that the stores compute for each row. */
 export class Expr<T> {
-  /** Only the compiler uses it. */
+  /** Carries the value type for the compiler; it has no value at run time. */
   declare readonly valueType?: T
 
   constructor(readonly term: Term) {}
@@ -44,7 +44,7 @@ export class Expr<T> {
   lte(other: Operand<T>): Condition { return this.#compare('LE', 'lte', [other]) }
   gt(other: Operand<T>): Condition { return this.#compare('GT', 'gt', [other]) }
   gte(other: Operand<T>): Condition { return this.#compare('GE', 'gte', [other]) }
-  /** Includes both ends. */
+  /** True for values in the range, including both ends. */
   between(low: Operand<T>, high: Operand<T>): Condition { return this.gte(low).and(this.lte(high)) }
 
   in(values: readonly NonNullable<T>[]): Condition {

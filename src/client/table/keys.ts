@@ -10,7 +10,7 @@ import type { Column, Index, Schema } from './schema.js'
 import { bytesOf, latin1Of } from './values.js'
 import type { Cell } from './values.js'
 
-/** Above the ids that TiDB assigns. */
+/** The table id of the catalog: above the ids that TiDB assigns. */
 const catalogId = 2 ** 50
 export const firstTableId = catalogId + 1
 

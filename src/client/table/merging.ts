@@ -56,7 +56,7 @@ export const resultTypeOf = ({ name, argument }: Aggregate<unknown>): ColumnType
 
 /** Merges the partial aggregates of each group. */
 export class GroupMerger {
-  /** Of the stores' columns. */
+  /** The types of the stores' columns. */
   readonly types: readonly ColumnType[]
   readonly #parts: readonly Part[][]
   readonly #keys: Cell[][]

@@ -41,7 +41,7 @@ export class QueryRows<Row> implements AsyncIterable<Row> {
     return execute(this.statement, this.access, options) as AsyncGenerator<Row[], void, undefined>
   }
 
-  /** For `for await`, with options. */
+  /** Iterates over the rows with `for await`, with options. */
   async* rows(options?: QueryOptions): AsyncGenerator<Row, void, undefined> {
     for await (const page of this.pages(options)) yield* page
   }

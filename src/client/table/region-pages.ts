@@ -29,7 +29,7 @@ const noRows = PackedRows.of([])
 
 /** Sorted, disjoint ranges, which are used up from one end. */
 export class RangeQueue {
-  /** In scan order. */
+  /** The ranges to read, in scan order. */
   readonly #ranges: EngineRange[]
   #next = 0
 

@@ -7,7 +7,7 @@ export interface SortKey { readonly term: Term; readonly descending: boolean }
 export interface Aggregation {
   /** The statement's fields are the group keys. The result has those, and then these. */
   readonly aggregates: ReadonlyMap<string, Aggregate<unknown>>
-  /** By the offset in the result. */
+  /** The sort keys, each identified by its offset in the result. */
   readonly orderBy: readonly { readonly offset: number; readonly descending: boolean }[]
 }
 

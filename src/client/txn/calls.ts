@@ -22,7 +22,7 @@ export type TxnRpc = keyof TxnRequests
 
 /** The deadline of an operation, shared by all its requests. */
 export interface Deadline {
-  /** Monotonic time. */
+  /** The deadline, in monotonic time. */
   readonly atMs: number
   /** The timeout that the caller passed, for the error message. */
   readonly timeoutMs: number

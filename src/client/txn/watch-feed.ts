@@ -52,7 +52,7 @@ interface Stretch {
   backoff: Backoff | undefined
   /** Runs between a failed poll and the next. */
   pause: Timer | undefined
-  /** To send with the next poll. */
+  /** The bounds to send with the next poll. */
   bounds: readonly Ts[] | undefined
 }
 
@@ -76,7 +76,7 @@ export class WatchFeed {
   readonly #blockers: WatchBlockers
   /** Aborts the work on blockers. Created when there is any. */
   #clearing: AbortController | undefined
-  /** In key order. */
+  /** The parts of the watched range, in key order. */
   #stretches: Stretch[]
   #deliveredTs: Ts
   #failure: Error | undefined

@@ -50,7 +50,7 @@ export class WriteBuffer {
 
   get scanStarts(): ScanStarts { return this.#scanStarts ??= new ScanStarts() }
   get(key: Uint8Array): Entry | undefined { return this.isEmpty ? undefined : this.#entries.get(textKey(key)) }
-  /** In insertion order. */
+  /** All entries, in insertion order. */
   all(): Entry[] { return [...this.#entries.values()] }
   get isEmpty(): boolean { return this.#entries.size === 0 }
   get bytes(): number { return this.#bytes }

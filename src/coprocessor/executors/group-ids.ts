@@ -8,7 +8,7 @@ import type { HeldValues } from './held-values.js'
 /** Numbers distinct keys from 0, in order of first appearance. Pairs of 32-bit integers use open addressing, which beats a `Map`. */
 class Dictionary {
   #count = 0
-  /** Three words per slot: the pair, and the id plus one. */
+  /** A hash table with three words per slot: the pair, and the id plus one. */
   #slots = new Int32Array(3 * 64)
   /** The ids plus one of small integers that were seen. It is compact enough to stay in the processor's cache. */
   #direct = new Int32Array(16)

@@ -9,7 +9,7 @@ const viewLengthMin = 13
 
 const copied = (text: string): string => text.length < viewLengthMin ? text : arrayOf(text).toString('latin1')
 
-/** Approximate, including the reference to the value. */
+/** Estimates the memory of a value, including the reference to it. */
 export function bytesHeldBy(value: unknown): number {
   if (typeof value === 'string') return 32 + value.length
   if (typeof value !== 'object' || value === null) return 16

@@ -11,7 +11,7 @@ const slotBytes = 11
 /** The objects of one expression node, decoded and compiled, and those of its vector. */
 const nodeBytes = 250
 const vectorBytes = 500
-/** Below this, the cost of a call would outweigh that of its rows many times. */
+/** The smallest batch. With fewer rows, the cost of a call would outweigh that of its rows many times. */
 const batchRowsMin = 16
 
 /** The expressions whose values a step keeps or returns. */

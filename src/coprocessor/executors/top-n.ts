@@ -18,7 +18,7 @@ interface Entry {
   /** The position in the input, which breaks ties. */
   readonly sequence: number
   readonly row: number
-  /** Copied only if the entry survives its batch. */
+  /** The row's values, copied only if the entry survives its batch. */
   values: unknown[] | undefined
 }
 

@@ -20,7 +20,7 @@ export interface WorkerData {
   readonly lane: LaneName
   /** The URL of a module that exports `programs`. */
   readonly programsUrl: string
-  /** Shared memory. */
+  /** Flags in memory that is shared with the worker. */
   readonly flags: Uint8Array
 }
 
@@ -29,7 +29,7 @@ export interface TaskSpec {
   readonly program: Program
   readonly at: ReadAt
   readonly layout: KeyLayout
-  /** From `packRanges`. */
+  /** The key ranges, as `packRanges` encodes them. */
   readonly ranges: Uint8Array
   /** Undefined for the in-memory engine. */
   readonly snapshot: SharedSnapshot | undefined

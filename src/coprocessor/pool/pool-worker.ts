@@ -8,7 +8,7 @@ import type { LaneName, TaskMessage, TaskOutcome, TaskSpec, WorkerData } from '.
 
 export interface WorkerTask {
   readonly spec: TaskSpec
-  /** Needed if the spec has no snapshot. It must not throw. */
+  /** Reads a page of rows; needed if the spec has no snapshot. It must not throw. */
   readonly readPage?: ((request: PageRequest) => RowPage) | undefined
 }
 

@@ -10,7 +10,7 @@ import { TaskRun } from './task-run.js'
 import type { WorkerState } from './task-run.js'
 import { TimeSlices } from './time-slices.js'
 
-/** Below the store's thread and its read threads, and just above compactions. */
+/** The long lane's CPU priority is below the store's thread and its read threads, and just above compactions. */
 const longLaneNice = 10
 
 const data = workerData as WorkerData

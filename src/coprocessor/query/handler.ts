@@ -6,7 +6,7 @@ import type { RpcHandler } from '../../transport/api.js'
 import type { Coprocessor } from '../api.js'
 
 const keyspaceMax = 0xff_ffff
-/** For a request without a timeout. */
+/** The time limit for a request without a timeout. */
 const defaultTimeoutMs = 60_000
 
 /** Serves the binary protocol's Query request. */

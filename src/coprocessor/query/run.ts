@@ -9,7 +9,7 @@ import { planOf } from './plan-reader.js'
 import { ResultWriter } from './result-writer.js'
 
 const pageBytes = 1 << 20
-/** Well below a request's timeout, so that a slow scan still makes progress. */
+/** The time budget of a page: well below a request's timeout, so that a slow scan still makes progress. */
 const pageMs = 1_000
 
 /** Ends a scan early. The executors then produce what they hold, and the client asks for the rest. */

@@ -3,7 +3,7 @@ import { batchRowsMax } from '../expr/vector.js'
 /** Views of one column's block (native/LAYOUT.md). */
 export interface ColumnBlock {
   readonly numbers: Float64Array
-  /** Two per row: the low and the high half of 64 bits, or the start and the end of a value in the heap. */
+  /** Two words per row: the low and the high half of 64 bits, or the start and the end of a value in the heap. */
   readonly words: Uint32Array
   readonly nulls: Uint8Array
   /** Its one element is 1 if an integer of the batch is not a safe integer. */

@@ -21,7 +21,7 @@ const copiedSubstringMax = 12
 
 interface Column {
   readonly block: ColumnBlock
-  /** Of an integer or a real: the block as a vector. */
+  /** For an integer or a real column: the block as a vector. */
   readonly numbers: Vector<number> | undefined
   readonly decode: (row: number) => Value
   decoded: Vector<Value> | undefined

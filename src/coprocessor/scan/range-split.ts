@@ -7,7 +7,7 @@ import { decodeBytes, encodeBytes } from '../../common/memcomparable.js'
 export const partBytesMin = 512 << 10
 /** Keys are told apart by this many bytes after the common prefix of the range's bounds. */
 const digitBytes = 24
-/** Of the size of a part. */
+/** The tolerated error, as a fraction of a part's size. */
 const tolerance = 1 / 16
 
 /**

@@ -20,7 +20,7 @@ export interface SnapshotRead {
   readonly engine: number
   readonly snapshot: number
   readonly at: ReadAt
-  /** From `packRanges`. */
+  /** The key ranges, as `packRanges` encodes them. */
   readonly ranges: Uint8Array
   readonly descending: boolean
   /** One byte, which another thread may set to 1. */

@@ -22,7 +22,7 @@ export interface ColumnsRequest extends Readonly<Sizes> {
   readonly groups: readonly (readonly number[])[]
 }
 
-/** `tipb.AnalyzeIndexReq` */
+/** Decodes a `tipb.AnalyzeIndexReq`. */
 export function decodeIndexRequest(message: MessageReader): IndexRequest {
   const request = { bucketsMax: 0, fmSizeMax: 0, cm: { depth: 0, width: 0 }, columnCount: 0, frequentMax: 0, version: 1 }
   while (message.next()) {
@@ -40,7 +40,7 @@ export function decodeIndexRequest(message: MessageReader): IndexRequest {
   return request
 }
 
-/** `tipb.AnalyzeColumnsReq` */
+/** Decodes a `tipb.AnalyzeColumnsReq`. */
 export function decodeColumnsRequest(message: MessageReader): ColumnsRequest {
   const columns: ScanColumn[] = []
   const [primaryColumnIds, primaryPrefixColumnIds]: [number[], number[]] = [[], []]

@@ -10,7 +10,7 @@ import { RowSampleCollector } from './row-samples.js'
 
 export const AnalyzeType = { index: 0, column: 1, commonHandle: 2, mixed: 4, fullSampling: 5 } as const
 
-/** For a `tipb.AnalyzeReq`. @throws PlanError */
+/** Creates the collector for a `tipb.AnalyzeReq`. @throws PlanError */
 export function analyzeCollector(data: Uint8Array, resources: Resources): Collector {
   let type = 0
   let index: IndexRequest | undefined

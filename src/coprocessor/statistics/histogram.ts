@@ -44,7 +44,7 @@ export class Histogram {
     return this.#buckets.at(-1)!
   }
 
-  /** `tipb.Histogram`, in which counts are cumulative. */
+  /** Writes a `tipb.Histogram`, in which counts are cumulative. */
   write(out: MessageWriter): void {
     out.int(1, this.#buckets.reduce((sum, { distinct }) => sum + distinct, 0))
     let total = 0

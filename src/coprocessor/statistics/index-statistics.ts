@@ -51,7 +51,7 @@ export class KeyStatistics {
     this.#repeats = 0
   }
 
-  /** `tipb.AnalyzeIndexResp` */
+  /** Writes a `tipb.AnalyzeIndexResp`. */
   write(out: MessageWriter): void {
     this.#endRun()
     const cm = this.#cm

@@ -73,7 +73,7 @@ export class RowSampleCollector implements Collector {
     this.#rowCount += count
   }
 
-  /** `tipb.AnalyzeColumnsResp` with its `row_collector`. */
+  /** Writes a `tipb.AnalyzeColumnsResp` with its `row_collector`. */
   write(out: MessageWriter): void {
     out.message(3, collector => {
       for (const { weight, values } of this.#samples.items()) {

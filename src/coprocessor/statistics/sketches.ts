@@ -28,7 +28,7 @@ export class FmSketch {
     for (const kept of this.#hashes) if ((kept & mask) !== 0n) this.#hashes.delete(kept)
   }
 
-  /** `tipb.FMSketch` */
+  /** Writes a `tipb.FMSketch`. */
   write(out: MessageWriter): void { out.int(1, this.#mask).ints(2, this.#hashes) }
 }
 
@@ -60,7 +60,7 @@ export class CmSketch {
     this.#frequent.push({ value, count })
   }
 
-  /** `tipb.CMSketch` */
+  /** Writes a `tipb.CMSketch`. */
   write(out: MessageWriter): void {
     for (let at = 0; at < this.#counters.length; at += this.width) {
       out.message(1, row => row.ints(1, this.#counters.subarray(at, at + this.width)))

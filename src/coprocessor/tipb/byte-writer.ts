@@ -65,7 +65,7 @@ export class ByteWriter {
     else this.varint(BigInt.asUintN(64, BigInt(value) << 1n ^ BigInt.asIntN(64, BigInt(value)) >> 63n))
   }
 
-  /** Valid until the next write. */
+  /** The bytes written so far, valid until the next write. */
   get written(): Buffer { return this.buffer.subarray(0, this.length) }
 }
 

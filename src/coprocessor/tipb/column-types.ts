@@ -25,7 +25,7 @@ function columnIdOf(message: MessageReader): number {
   throw new PlanError(`the special column ${refusedColumns[id] ?? id} is not supported`)
 }
 
-/** `tipb.FieldType` */
+/** Decodes a `tipb.FieldType`. */
 export function decodeFieldType(message: MessageReader): FieldType {
   const type = newDraft()
   while (message.next()) {
@@ -43,7 +43,7 @@ export function decodeFieldType(message: MessageReader): FieldType {
   return type
 }
 
-/** `tipb.ColumnInfo`, which has no character set. */
+/** Decodes a `tipb.ColumnInfo`, which has no character set. */
 export function decodeColumnInfo(message: MessageReader): ScanColumn {
   const type = newDraft()
   const column = { id: 0, type, isHandle: false, defaultValue: '' }

@@ -13,13 +13,13 @@ export interface DagRequest {
   readonly usesChunks: boolean
   readonly wantsRangeCounts: boolean
   readonly wantsSummaries: boolean
-  /** Those of the request, which may be more than those of the plan. */
+  /** The number of executors in the request, which may be more than in the plan. */
   readonly executorCount: number
   /** The plan is the index side of an IndexLookUp, and its rows go to that executor's intermediate channel. */
   readonly isIndexSide: boolean
 }
 
-/** `tipb.DAGRequest` @throws PlanError */
+/** Decodes a `tipb.DAGRequest`. @throws PlanError */
 export function decodeDagRequest(data: Uint8Array): DagRequest {
   const message = MessageReader.of(data)
   const session = { flags: 0, sqlMode: 0, timeZoneName: '', timeZoneOffset: 0, divPrecisionIncrement: 4, warningsMax: 64 }

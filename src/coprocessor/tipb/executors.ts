@@ -19,7 +19,7 @@ export const bodyFields: Readonly<Record<number, number>> = { 0: 2, 1: 3, 2: 4, 
 export interface OpenedExecutor {
   readonly type: number
   readonly body: MessageReader
-  /** Undefined: the next executor. */
+  /** The position of the parent executor. Undefined: the next one. */
   readonly parentAt: number | undefined
 }
 

@@ -88,7 +88,7 @@ export function decodeAggregate(message: MessageReader, zone: TimeZone): Aggrega
   return { name, argument: args[0]!, type }
 }
 
-/** `tipb.InUnionMetadata` */
+/** Decodes a `tipb.InUnionMetadata`. */
 function decodeInUnion(metadata: Bytes): boolean {
   const message = MessageReader.of(arrayOf(metadata))
   return message.next() && message.field === 1 && message.bool()

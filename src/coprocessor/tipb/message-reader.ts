@@ -73,7 +73,7 @@ export class MessageReader {
   bool(): boolean { return this.int32() !== 0 }
   double(): number { return this.#value(WireType.fixed64).double() }
 
-  /** Exact up to 2^53, which covers ids and flags. A larger limit or size only needs to stay large. */
+  /** Reads an int64 as a number: exact up to 2^53, which covers ids and flags. A larger limit or size only needs to stay large. */
   int64(): number { return numberOf(this.#value(WireType.varint).int64(), false) }
   uint64(): number { return numberOf(this.#value(WireType.varint).uint64(), true) }
 

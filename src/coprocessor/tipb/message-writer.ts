@@ -6,7 +6,7 @@ import type { Bytes, Int } from '../types/values.js'
 export class MessageWriter {
   readonly #writer = protobuf.Writer.create()
 
-  /** For any integer field. The value must not be negative. */
+  /** Writes an integer field of any width. The value must not be negative. */
   int(field: number, value: Int): this {
     const bits = typeof value === 'number' ? value : { low: Number(value & 0xffffffffn), high: Number(value >> 32n), unsigned: true }
     this.#writer.uint32(field << 3).uint64(bits as number)

@@ -22,7 +22,7 @@ export function parseDecimal(text: string): ParsedDecimal {
   return { value, problem: blankPattern.test(rest) ? problem : 'truncated' }
 }
 
-/** For text that is known to be a number. */
+/** Parses text that is known to be a number. */
 export const decimalOf = (text: string): Decimal => parseDecimal(text).value
 
 /** Uses the shortest digits that identify the double. */

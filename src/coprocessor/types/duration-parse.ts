@@ -63,7 +63,7 @@ export function parseDuration(input: Bytes, fsp: number, rules: DateRules): Pars
   return time instanceof Time ? { value: clockOf(time).round(fsp) } : { value: null, problem: truncatedValue('time', input) }
 }
 
-/** From hhmmss, or from the clock of a valid YYMMDDhhmmss or YYYYMMDDhhmmss. */
+/** Converts a number to a duration: from hhmmss, or from the clock of a valid YYMMDDhhmmss or YYYYMMDDhhmmss. */
 export function durationFromInteger(value: Int, fsp: number, rules: DateRules): Duration | Warning {
   const digits = Math.abs(Number(value))
   if (digits > 8_385_959) {

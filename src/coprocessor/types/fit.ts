@@ -12,7 +12,7 @@ import type { Bytes } from './values.js'
 /** TiDB's default `max_allowed_packet`. The session's value does not travel with a plan. */
 export const resultBytesMax = 64 * 2 ** 20
 const floatMax = 3.4028234663852886e38
-/** Wider than any type that TiDB infers. It bounds the work that a malformed plan can cause. */
+/** The digit limit is wider than any type that TiDB infers. It bounds the work that a malformed plan can cause. */
 const decimalDigitsMax = 255
 
 /** Losing fraction digits is a warning in every kind of statement. */

@@ -48,7 +48,7 @@ export const truncatedValue = (typeName: string, text: Bytes): Warning => ({ cod
 export const wrongValue = (typeName: 'datetime' | 'time', text: Bytes): Warning =>
   ({ code: 1292, message: incorrectValue(typeName, text).replace('Truncated incorrect', 'Incorrect') })
 
-/** For fields that do not name an instant. */
+/** The error for fields that do not name an instant. */
 export const wrongFields = ({ year, month, day, hour, minute, second, micro }: Time): Warning =>
   wrongValue('time', `{${year} ${month} ${day} ${hour} ${minute} ${second} ${micro}}`)
 

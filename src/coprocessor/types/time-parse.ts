@@ -121,7 +121,7 @@ export function timeFromInteger(value: Int, rules: DateRules): Time | Warning {
   return isRepresentable(time) ? checkTime(time, rules) ?? time : wrongValue('time', String(value))
 }
 
-/** From the digits of a real or a decimal. */
+/** Parses a time from the digits of a real or a decimal. */
 export function timeFromNumberText(text: string, type: number, fsp: number, rules: DateRules): Time | Warning {
   if (text.startsWith('0.0')) return Time.zero(type)
   const [digits = '', fraction = ''] = text.split('.')

@@ -38,7 +38,7 @@ export const utc = new TimeZone(() => 0)
 const spanSeconds = 3 * secondsPerDay
 /** Spans cached per zone. The range of TIMESTAMP has 8,286. */
 const spansMax = 16_384
-/** Named zones cached per thread. */
+/** The number of named zones that each thread caches. */
 const zonesMax = 32
 
 interface Span { readonly before: number; readonly after: number; readonly changeAt: number }

@@ -18,7 +18,7 @@ export class Time {
 
   static zero(type: number, fsp = 0): Time { return new Time(0, 0, 0, 0, 0, 0, 0, type, fsp) }
 
-  /** From seconds since 1970-01-01 00:00:00 on the same wall clock. */
+  /** Creates a time from seconds since 1970-01-01 00:00:00 on the same wall clock. */
   static fromSeconds(seconds: number, micro: number, type: number, fsp: number): Time {
     const days = Math.floor(seconds / secondsPerDay)
     const { year, month, day } = dateOfEpochDay(days)

@@ -1,7 +1,7 @@
 /** The rules of a compiled time zone file (TZif, RFC 8536). */
 import { daysInMonth, epochDay, dateOfEpochDay, secondsPerDay } from './calendar.js'
 
-/** From seconds since the Unix epoch to seconds east of UTC. */
+/** Maps seconds since the Unix epoch to the offset in seconds east of UTC. */
 export type Offsets = (instant: number) => number
 
 const headerBytes = 44

@@ -17,7 +17,7 @@ interface Unit { readonly format: (value: number | null) => string; readonly sca
 
 const rate: Unit = { format: countText, scale: { range: (_plot, _min, max) => [0, 1.1 * (max || 1)] } }
 const decades = [0.001, 0.01, 0.1, 1, 10, 100, 1_000, 10_000, 100_000]
-/** Logarithmic, or one stall would flatten all else. */
+/** Latency uses a logarithmic axis, because one stall would otherwise flatten all other values. */
 const latency: Unit = {
   format: durationText,
   scale: { distr: 3, range: (_plot, min, max) => [decades.findLast(ms => ms <= min) ?? 0.1, decades.find(ms => ms > (max || 1))!] },

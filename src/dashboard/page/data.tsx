@@ -4,7 +4,7 @@ import type { Answers } from '../api.js'
 
 type Parameters = Readonly<Record<string, string | number>>
 
-/** Relative to the script, so that a reverse proxy can add a path prefix. */
+/** Builds a URL relative to the script, so that a reverse proxy can add a path prefix. */
 export const urlOf = (path: string): string => new URL(path, import.meta.url).href
 
 export const tokenItem = 'karst-token'
@@ -14,11 +14,11 @@ export interface Asked<T> {
   readonly value?: T
   /** When `value` arrived, by the browser's clock. */
   readonly receivedAtMs?: number
-  /** `code` is HTTP's; 0: there was no answer. */
+  /** The last failure. `code` is the HTTP status, or 0 if there was no response. */
   readonly failure?: { readonly code: number; readonly text: string }
 }
 
-/** Never rejects. */
+/** Requests data from PD. Never rejects. */
 export async function ask<P extends keyof Answers>(
   path: P, parameters: Parameters, method: keyof typeof answerMsMax = 'GET',
 ): Promise<Asked<Answers[P]>> {

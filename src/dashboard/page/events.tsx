@@ -4,7 +4,7 @@ import { printable } from '../format.js'
 import { clockText, Panel, usePage } from './parts.js'
 
 const notesMax = 60
-/** Named in one line. */
+/** The most stores that one event line names. */
 const storesMax = 5
 
 function changesOf(before: Overview, now: Overview): string[] {

@@ -11,7 +11,7 @@ export interface HeatEvents {
   readonly onSelect: (map: HeatMap, first: Cell, last: Cell) => void
 }
 
-/** Per second; undefined: not recorded. */
+/** The rate per second in a cell; undefined if it was not recorded. */
 export function rateAt({ columns }: HeatMap, { column, row }: Cell): number | undefined {
   const { coveredMs = 0, counts = [] } = columns[column] ?? {}
   return coveredMs === 0 ? undefined : 1_000 * (counts[row] ?? 0) / coveredMs

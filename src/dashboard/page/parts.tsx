@@ -55,7 +55,7 @@ export const Panel = ({ id, title, help, width, isLinked = true, tools, children
 
 interface TableProps {
   readonly label: string
-  /** `#` in front: a column of numbers. */
+  /** The column headings. A leading `#` marks a column of numbers. */
   readonly head: readonly string[]
   readonly rows: readonly (readonly ComponentChildren[])[]
   readonly empty: string
@@ -116,7 +116,7 @@ const tones = {
 export const toneOf = (word: string): string => Object.entries(tones).find(([, words]) => words.includes(word))?.[0] ?? 'warn'
 export const Badge = ({ word }: { readonly word: string }) => <span class={`badge ${toneOf(word)}`}>{word}</span>
 
-/** Beside the figure that it draws. */
+/** A bar that is drawn beside its number. */
 export const Bar = ({ share, colour }: { readonly share: number; readonly colour?: string }) =>
   <span class="bar"><i style={{ width: `${100 * Math.min(1, share || 0)}%`, background: colour }} /></span>
 

@@ -8,7 +8,7 @@ const help = 'All regions in key order, coloured by leader store; the stripes be
   + 'operator, and a dashed tile is unavailable. In a large cluster a tile represents many adjacent regions and has the colours of the '
   + 'first; click to zoom in. Keyboard: arrows move, Enter opens.'
 
-/** Beyond so many stores colours repeat. */
+/** The most stores in the legend. With more, colours repeat. */
 const legendMax = 10
 /** Leaders change on both sides of a swap without a change of any count. */
 const staleMsMax = 10_000

@@ -3,7 +3,7 @@ import { Figure, Link, usePage } from './parts.js'
 
 const tones = { Healthy: 'good', Degraded: 'warn', Outage: 'bad' }
 
-/** It has one height whatever is wrong, so that no button below moves away under the pointer. */
+/** The summary panel. Its height is constant, so that a new problem does not move the buttons below it. */
 export function Summary() {
   const { overview, overview: { stores, causes }, playground } = usePage()
   const verdict = verdictOf(overview)

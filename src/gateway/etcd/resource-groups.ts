@@ -14,7 +14,7 @@ const nameLengthMax = 32
 const priorityMax = 16
 const codec = codecOf<ResourceGroup>('resource_manager.ResourceGroup')
 const unlimited = { fillRate: 2n ** 31n - 1n, burstLimit: -1n }
-/** It exists without being stored, until it is modified. */
+/** The default resource group exists without being stored, until it is modified. */
 const defaultGroup = { name: 'default', mode: GroupMode.RUMode, ruSettings: { ru: { settings: unlimited } }, priority: 8 }
 const success = { body: 'Success!' }
 

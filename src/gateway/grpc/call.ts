@@ -22,7 +22,7 @@ export interface CallContext {
   readonly remote: string
   /** The client's certificate, whose role allows this method. undefined: the port has no TLS. */
   readonly identity: Identity | undefined
-  /** Monotonic. Infinity: the client set no deadline. */
+  /** The call's deadline, in monotonic time. Infinity: the client set none. */
   readonly deadlineAtMs: number
   /** Aborted when the call ends for any reason: completion, cancellation, its deadline or a closed connection. */
   readonly signal: AbortSignal
@@ -35,7 +35,7 @@ export interface CallContext {
 /** The sender of one unary request, or of one command in a batch. */
 export interface Caller {
   readonly remote: string
-  /** Monotonic ms. */
+  /** When the call arrived, in monotonic ms. */
   readonly arrivedAtMs: number
   /** The encoded size of the request. */
   readonly bytes: number
@@ -66,7 +66,7 @@ export interface BidiStream<Request, Response> extends RequestStream<Request>, R
 }
 
 export interface MessageReceiver {
-  /** It does nothing until the client half-closes. */
+  /** The handler does nothing until the client half-closes. */
   readonly needsEnd?: boolean
   onMessage(message: Buffer): void
   /** The client has half-closed. */

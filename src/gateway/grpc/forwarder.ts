@@ -68,7 +68,7 @@ export class Forwarder {
     this.#keepAliveMs = keepAliveMs
   }
 
-  /** Never rejects. */
+  /** Forwards a call to another store. Never rejects. */
   async forward(stream: Http2Stream, received: Fields, client: Client): Promise<void> {
     const caller = client.identity
     const { [forwardedHostHeader]: host, ...headers } = Object.fromEntries(received)

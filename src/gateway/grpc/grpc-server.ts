@@ -28,7 +28,7 @@ import { counting } from './value-count.js'
 export { CallError, Status } from './call.js'
 export type { Caller, StreamCalls, UnaryCalls } from './call.js'
 
-/** For a unary method whose request may exceed 16 MiB. */
+/** The limits for a unary method whose request may exceed 16 MiB. */
 export interface LargeRequest {
   /** The name of the message, with its package. */
   readonly type: string
@@ -38,12 +38,12 @@ export interface LargeRequest {
 export interface GrpcServerOptions extends StreamLimits {
   readonly responses?: ResponseBudget
   readonly requestBytesMax?: number
-  /** For messages above 16 MiB. */
+  /** The memory budget for messages above 16 MiB. */
   readonly oversizedBytesMax?: number
   readonly keepAliveMs?: number
   /** The addresses to which calls may be forwarded. Absent: the forwarding header is ignored. */
   readonly forwardTo?: (() => Promise<readonly string[]>) | undefined
-  /** For forwarded calls. Absent: plaintext. */
+  /** The TLS settings for forwarded calls. Absent: plaintext. */
   readonly tls?: ForwarderTls | undefined
 }
 

@@ -25,7 +25,7 @@ const okTrailers = packFields({ 'grpc-status': Status.OK })
 /** Clients limit the size of trailers, commonly to 8 KiB. */
 const statusMessageBytesMax = 2_000
 const timeoutUnitMs: Readonly<Record<string, number>> = { H: 3_600_000, M: 60_000, S: 1_000, m: 1, u: 1e-3, n: 1e-6 }
-/** Longer timers would overflow. */
+/** The longest delay that a timer accepts. Longer ones would overflow. */
 const timerMsMax = 2 ** 31 - 1
 
 const trailersOf = ({ code, message }: CallError): string => packFields({

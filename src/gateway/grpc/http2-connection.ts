@@ -9,9 +9,9 @@ const Event = { request: 0, data: 1, halfClosed: 2, written: 3, streamClosed: 4,
 const eventHeadBytes = 16
 
 const windowBytes = 1 << 20
-/** Per connection, as in TiKV. */
+/** The stream limit per connection, as in TiKV. */
 const streamsMax = 1_024
-/** Two strings and an entry of a map. */
+/** The memory of a header field beyond its text: two strings and a map entry. */
 const fieldOverheadBytes = 96
 
 export interface ConnectionListener {

@@ -11,7 +11,7 @@ const noBytes = Buffer.alloc(0)
 
 export interface RequestBudgets {
   readonly usual: RequestBudget
-  /** For messages above 16 MiB, which only some methods accept. */
+  /** The budget for messages above 16 MiB, which only some methods accept. */
   readonly oversized: RequestBudget
 }
 
@@ -31,12 +31,12 @@ export class MessageReader {
   readonly #bytesMax: number
   /** The start of a prefix that the last chunk cut off. */
   #prefix: Buffer = noBytes
-  /** Of the incomplete message. -1: there is none. */
+  /** The length of the incomplete message. -1: there is none. */
   #length = -1
   #isCompressed = false
   #body: Buffer = noBytes
   #filled = 0
-  /** Delivered and not released. */
+  /** The bytes of ordinary messages that were delivered and not yet released. */
   #usualBytes = 0
   #oversizedBytes = 0
   /** The oversized message that is being decompressed, and the input behind it. */

@@ -18,7 +18,7 @@ interface Holder {
   readonly name: string
   readonly isLimited: boolean
   bytes: number
-  /** Oldest first. */
+  /** The calls, oldest first. */
   readonly calls: Set<BudgetedCall>
 }
 
@@ -37,7 +37,7 @@ export class RequestBudget {
   readonly #bytesMax: number
   readonly #isFairAmongAdmins: boolean
   #heldBytes = 0
-  /** By `sinceMs`. */
+  /** The calls that hold memory, ordered by `sinceMs`. */
   readonly #calls = new Map<BudgetedCall, Held>()
   readonly #holders = new Map<string, Holder>()
 

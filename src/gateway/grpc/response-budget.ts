@@ -4,7 +4,7 @@ import { shareOf } from '../../common/quota.js'
 import type { Client, Share } from '../../common/quota.js'
 import { ResponseMemory } from '../../transport/memory/response-memory.js'
 
-/** For all clients of a server together. */
+/** The default response budget, for all clients of a server together. */
 const bytesMaxDefault = 256 << 20
 /** The least that a response is counted as. */
 const smallResponseBytes = 1 << 10
@@ -77,7 +77,7 @@ export class ResponseBudget {
 
 /** One connection's part of the budget. */
 export class ResponseAccount {
-  /** Of its certificate, if that is below admin. */
+  /** The quota share of the connection's certificate, if that is below admin. */
   readonly share: Share | undefined
   unreadBytes = 0
   /** When the client last finished a message, had nothing to read, or was reading at the minimum rate. */
@@ -89,7 +89,7 @@ export class ResponseAccount {
   readonly #budget: ResponseBudget
   readonly #remote: string
   readonly #disconnect: () => void
-  /** Claimed and unread. */
+  /** The bytes that are claimed for responses or still unread. */
   #heldBytes = 0
   #isClosed = false
 

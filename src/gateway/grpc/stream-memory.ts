@@ -11,9 +11,9 @@ import type { BudgetedCall } from './request-budget.js'
 const callBytes = 4 << 10
 
 export interface StreamLimits {
-  /** For calls and their header fields. */
+  /** The memory limit for calls and their header fields. */
   readonly openBytesMax?: number
-  /** For input that waits for a paused call. */
+  /** The memory limit for input that waits for a paused call. */
   readonly waitingBytesMax?: number
   /** The default is what the one connection carries on which PD's gateway sends the requests of all its clients. */
   readonly limitedCallsMax?: number

@@ -82,7 +82,7 @@ export function serveStream(method: Method, handler: StreamHandler, call: Messag
 class TypedStream implements BidiStream<unknown, unknown>, MessageReceiver {
   readonly #method: Method
   readonly #received: Buffer[] = []
-  /** Since `#received` was last empty. */
+  /** The bytes received since `#received` was last empty. */
   #receivedBytes = 0
   #isHalfClosed = false
   #wakeReader: (() => void) | undefined

@@ -3,7 +3,7 @@ import type { Ts } from '../../common/ids.js'
 import { PackedRows } from '../../common/rows.js'
 import type { Row } from '../../common/rows.js'
 
-/** Small enough that one chunk does not hold up the store's event loop. */
+/** The row limit is small enough that one chunk does not hold up the store's event loop. */
 const rowsMax = 1_024
 const bytesMax = 512 << 10
 /** u64 commit timestamp, u32 puts, u32 bytes of puts, u32 deletes. The packed puts and deletes follow. */

@@ -56,7 +56,7 @@ export class Upload {
 /** The uploads of one port. Losing one is harmless: its Ingest call fails, and the client writes it again. */
 export class Uploads {
   readonly #byId = new Map<string, Upload>()
-  /** Includes those that are being ingested. */
+  /** The open uploads, including those that are being ingested. */
   readonly #open = new Set<Upload>()
 
   constructor(readonly env: Env, readonly disk: ScratchDisk, readonly limits = defaultUploadLimits) {}

@@ -42,7 +42,7 @@ const responseBytesMax = 2 << 20
 /** Limits on the commands that one stream runs at a time. Further commands wait. */
 const commandsMax = 4_096
 const requestBytesMax = 32 << 20
-/** Of the buffer in which the addon delivers input. */
+/** The size of the buffer in which the addon delivers input. */
 const chunkBytesMax = 128 << 10
 
 export const batchCommands = (env: Env, commands: Commands, points?: PointCommands): EncodedHandler =>

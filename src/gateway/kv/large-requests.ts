@@ -4,7 +4,7 @@ import type { LargeRequest } from '../grpc/grpc-server.js'
 /** TiDB sends up to 25,000 ranges, whose two bounds may each hold an index key of 3,072 bytes. */
 export const largeRequestBytesMax = 192 << 20
 
-/** By the name of the unary method. */
+/** The limits of large requests, by the name of the unary method. */
 export const largeRequests: Readonly<Record<string, LargeRequest>> = {
   Coprocessor: { type: 'coprocessor.Request', bytesMax: largeRequestBytesMax },
   KvBatchGet: { type: 'kvrpcpb.BatchGetRequest', bytesMax: largeRequestBytesMax },

@@ -67,7 +67,7 @@ async function firstKeyOf(
   }
 }
 
-/** Of one page. */
+/** The most versions in one page. */
 const versionsMax = 1_024
 const writeTypes = new Map<number, number>([
   [WriteType.Put, Op.Put], [WriteType.Delete, Op.Del], [WriteType.Lock, Op.Lock], [WriteType.Rollback, Op.Rollback],

@@ -9,7 +9,7 @@ import { CommandPri } from '../generated/kvrpcpb.js'
 import { WideReader } from '../grpc/proto-codec.js'
 import { timeoutMsOf } from './store-calls.js'
 
-/** What a kvrpcpb.Context says. */
+/** The fields of a kvrpcpb.Context that address a request to a store and a region. */
 export interface Addressee {
   context: RequestContext | undefined
   storeId: number
@@ -31,7 +31,7 @@ const delimited = (field: number): number => field << 3 | 2
 const commands = new Map<number, PointRequest['cmd']>([[delimited(1), 'Get'], [delimited(13), 'RawGet'], [delimited(15), 'RawPut']])
 /** Fields of kvrpcpb.Context on which no command of the fast path depends: hints, diagnostics and the name of the keyspace. */
 const hints = [...[8, 9, 10, 11, 16, 19, 27, 29, 32, 33, 37].map(varint), ...[18, 23, 24, 28, 31, 34, 36].map(delimited)]
-/** By tag. */
+/** Whether a field is only a hint, indexed by its tag. */
 const isHint = Array.from({ length: Math.max(...hints) + 1 }, (_, tag) => hints.includes(tag))
 
 /** @param bytes  a tikvpb.BatchedRequest */

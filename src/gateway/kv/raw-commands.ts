@@ -59,7 +59,7 @@ interface Scan {
   readonly limit: number
   readonly keysOnly: boolean
   readonly reverse: boolean
-  /** As the client sends them: in a reverse scan, the start key is the upper bound. */
+  /** The bounds as the client sends them: in a reverse scan, the start key is the upper bound. */
   readonly bounds: kvrpcpb.KeyRange
 }
 

@@ -47,7 +47,7 @@ export const rpcOf = ({ remote, arrivedAtMs, call }: Caller): RpcHandlerContext 
   isUnpaged: true, followsTikv: true,
 })
 
-/** Since the request arrived. */
+/** Nanoseconds since the request arrived. */
 export const elapsedNs = ({ clock }: Env, { arrivedAtMs }: Caller): number => Math.round((clock.monotonicMs() - arrivedAtMs) * 1e6)
 
 const idOf = (id: bigint | undefined): number => id !== undefined && id <= BigInt(Number.MAX_SAFE_INTEGER) ? Number(id) : 0
@@ -136,7 +136,7 @@ export class StoreCalls {
     return new Promise(resolve => { handler(request, resolve, rpc) })
   }
 
-  /** For TiDB's EXPLAIN ANALYZE and slow log. All time since the request arrived counts as processing. */
+  /** Execution details for TiDB's EXPLAIN ANALYZE and slow log. All time since the request arrived counts as processing. */
   execDetails(caller: Caller, statistics?: ReadStatistics): Sent<kvrpcpb.ExecDetailsV2> {
     const ns = BigInt(elapsedNs(this.#options.env, caller))
     return {

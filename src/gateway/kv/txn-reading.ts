@@ -21,7 +21,7 @@ import { boundOf, checkTxnKeys, laterOf } from '../keys/txn-keys.js'
 type Reads = Pick<UnaryCalls<TikvService>, 'KvGet' | 'KvBatchGet' | 'KvScan' | 'KvScanLock' | 'KvBufferBatchGet' | 'ReadIndex'>
 type Pair = Sent<kvrpcpb.KvPair> & { readonly key: Uint8Array }
 
-/** By kvrpcpb.IsolationLevel. */
+/** Isolation levels, indexed by kvrpcpb.IsolationLevel. */
 const isolations: readonly Isolation[] = ['SI', 'RC', 'RcCheckTs']
 
 export const readAt = (context: kvrpcpb.Context | undefined, version: bigint, needCommitTs = false): ReadAt => ({

@@ -13,7 +13,7 @@ import { readContext } from './point-requests.js'
 import type { Addressee } from './point-requests.js'
 import { assertionLevels, assertions, ops, pessimisticActions } from './txn-writing.js'
 
-/** By their field numbers in tikvpb.BatchedRequest and BatchedResponse. */
+/** The transactional commands of the fast path, by their field numbers in tikvpb.BatchedRequest and BatchedResponse. */
 export const TxnCommand = { Prewrite: 3, Commit: 4, BatchGet: 7, BatchRollback: 8, PessimisticLock: 23 } as const
 export type TxnCommand = (typeof TxnCommand)[keyof typeof TxnCommand]
 

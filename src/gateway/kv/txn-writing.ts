@@ -89,7 +89,7 @@ async function flush(calls: StoreCalls, request: kvrpcpb.FlushRequest, caller: C
 const waitMsMax = 1_000
 const waitMsOf = (asked: bigint): number => asked < 0n ? 0 : asked === 0n || asked > waitMsMax ? waitMsMax : Number(asked)
 
-/** For removing the prefix, which has the same length in all keyspaces. */
+/** A codec for removing the prefix, which has the same length in all keyspaces. */
 const anyKeyspace = KeyCodec.keyspace(0)
 
 async function lock(

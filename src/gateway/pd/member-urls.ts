@@ -4,7 +4,7 @@ import type { MetadataStore } from './metadata-store.js'
 
 const refreshMs = 5_000
 const refreshTimeoutMs = 1_000
-/** While a URL is missing: a client that knows one member only has no other to use when that one fails. */
+/** The refresh interval while a URL is missing. It is short, because a client that knows one member has no other when that one fails. */
 const refreshSoonMs = 250
 
 export interface MemberUrlsOptions {
@@ -25,7 +25,7 @@ export class MemberUrls {
 
   constructor(options: MemberUrlsOptions) { this.#options = options }
 
-  /** By member name. Never rejects. */
+  /** The gRPC URLs, by member name. Never rejects. */
   readonly all = async (): Promise<ReadonlyMap<string, string>> => {
     await this.#refresh()
     return new Map([...this.#urls, [this.#options.name, this.#options.url]])

@@ -8,7 +8,7 @@ import { keyspaceMax } from '../../rawkv/codec.js'
  */
 export const metadataKeyspace = keyspaceMax
 
-/** Released clusters store this name. */
+/** The key prefix of member URLs. Released clusters store it under this name. */
 const memberUrlPrefix = 'doors/'
 const etcdPrefix = 'etcd/'
 export const etcdKeyBytesMax = limits.keyBytesMax - etcdPrefix.length

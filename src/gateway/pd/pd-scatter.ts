@@ -24,7 +24,7 @@ const statuses: Readonly<Record<string, number>> = {
 
 const isId = (id: bigint): boolean => id <= BigInt(Number.MAX_SAFE_INTEGER)
 
-/** As many as PD accepts in one request. */
+/** The most region ids that PD accepts in one request. */
 const regionIdsMax = 4_096
 
 /** The ids of known regions that lie outside the port's key view. */

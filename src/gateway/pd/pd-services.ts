@@ -33,7 +33,7 @@ import type { TsoSources } from './tso-stream.js'
 
 export interface PdGrpcOptions {
   readonly env: Env
-  /** In the keyspace `keptKeyspace`. */
+  /** A client in the keyspace `keptKeyspace`. */
   readonly client: KarstClient
   /** This member's replica of the etcd store. */
   readonly etcd: EtcdMember

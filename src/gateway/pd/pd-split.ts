@@ -18,7 +18,7 @@ type Split = Pick<pdpb.SplitRegionsResponse, 'finishedPercentage' | 'regionsId'>
 const waitMsMax = 2_500
 const pauseMs = 50
 
-/** As many as a store accepts in one SplitRegion request. */
+/** The most keys that a store accepts in one SplitRegion request. */
 const splitKeysMax = 1_024
 
 /**

@@ -12,7 +12,7 @@ import type { Sent } from '../grpc/proto-codec.js'
 import { callErrorOf, checkCluster } from './pd-calls.js'
 import { previousRegion, routeOut } from './pd-regions.js'
 
-/** In one message. TiKV's PD client sends at most 10,000. */
+/** The most lookups in one message. TiKV's PD client sends at most 10,000. */
 const lookupsMax = 65_536
 const concurrency = 64
 
@@ -28,7 +28,7 @@ export async function lookUpAll<Item>(items: readonly Item[], lookUp: (item: Ite
   return found
 }
 
-/** In key order, so that the many keys of one region cost few requests to PD's leader. */
+/** Looks up regions in key order, so that the many keys of one region cost few requests to PD's leader. */
 async function byKeys(pd: PdClient, keys: readonly Uint8Array[]): Promise<readonly Found[]> {
   const sorted = keys.toSorted(compareBytes)
   const routes = await lookUpAll(sorted, (key, last) =>

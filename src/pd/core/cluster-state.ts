@@ -69,7 +69,7 @@ export class ClusterState {
   /** All ids up to this one have been allocated. */
   #idBound = 0
   #tsoBoundMs = 0
-  /** Not encoded. A member that lacks it resumes at the bound, which is equally safe. */
+  /** This value is not encoded in the state. A member that lacks it resumes at the bound, which is equally safe. */
   #tsoReleasedMs: number | undefined
   #bootstrap: { readonly storeId: StoreId; readonly region: Region } | undefined
   readonly #stores = new Map<StoreId, StoreMeta>()

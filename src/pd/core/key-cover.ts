@@ -3,7 +3,7 @@ import { keyBytes, keyText } from './key-text.js'
 
 export type Span = Pick<Region, 'startKey' | 'endKey'>
 
-/** Greater than the text of any key, whose characters are bytes. */
+/** A sentinel that is greater than the text of any key, whose characters are bytes. */
 const noEnd = '\u0100'
 const textsOf = ({ startKey, endKey }: Span): [string, string] => [keyText(startKey), endKey.length === 0 ? noEnd : keyText(endKey)]
 const spanOf = (start: string, end: string): Span => ({ startKey: keyBytes(start), endKey: keyBytes(end === noEnd ? '' : end) })

@@ -13,7 +13,7 @@ export function keyText(key: Uint8Array): string {
 }
 const chunkBytes = 4096
 
-/** Greater than the text of any key: an unbounded end that can be compared like a key. */
+/** A sentinel that is greater than the text of any key: an unbounded end that can be compared like a key. */
 export const afterAllKeys = '\u0100'
 
 /** @returns owned bytes */

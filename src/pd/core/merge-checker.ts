@@ -12,7 +12,7 @@ export interface MergeConfig {
   readonly enableRegionMerge: boolean
   /** `max-merge-region-size`: a larger region is not merged away. 0 disables automatic merges. */
   readonly maxMergeRegionBytes: number
-  /** `max-merge-region-keys`. */
+  /** The setting `max-merge-region-keys`. */
   readonly maxMergeRegionKeys: number
   /** `split-merge-interval`: no automatic merge happens for this long after a split, or after a PD leader change. */
   readonly splitMergeIntervalMs: number

@@ -68,7 +68,7 @@ export type ReplicaStep =
 
 const none = (reason: string): ReplicaStep => ({ kind: 'none', reason })
 /** A learner that makes no progress for this long is mentioned in the reason. */
-const stuckToldMs = 30_000
+const stuckReportMs = 30_000
 /** The most keys at which one operator splits. */
 const splitKeysMax = 64
 
@@ -186,7 +186,7 @@ function finishLearner(site: Site): ReplicaStep | undefined {
   // A permanent learner must not block repairs of the voters.
   if (joining === undefined) return undefined
   if (learner.isPending) {
-    const since = stuckMs < stuckToldMs ? '' : `; it made no progress for ${secondsText(stuckMs)}`
+    const since = stuckMs < stuckReportMs ? '' : `; it made no progress for ${secondsText(stuckMs)}`
     return none(`the learner is catching up${since}`)
   }
   if (!learner.isHealthy) return none('the learner does not respond')
@@ -267,8 +267,8 @@ function addMissing(site: Site): ReplicaStep | undefined {
     if (anew !== undefined) return anew
   }
   if (obstacle === undefined) return undefined
-  const roomy: Site = { ...site, around: { ...site.around, joiningOn: () => 0 } }
-  const isSaturated = missing.some(({ rule, at }) => isVoting(rule) && typeof storeFor(at, roomy, new Set([at])) !== 'string')
+  const unsaturated: Site = { ...site, around: { ...site.around, joiningOn: () => 0 } }
+  const isSaturated = missing.some(({ rule, at }) => isVoting(rule) && typeof storeFor(at, unsaturated, new Set([at])) !== 'string')
   return { kind: 'none', reason: obstacle, ...(isSaturated && { isSaturated }) }
 }
 

@@ -20,7 +20,7 @@ export interface EtcdPorts {
   readonly group: () => Pick<RaftGroup, 'term' | 'leaderId' | 'applied' | 'appliedTerm' | 'isCurrent' | 'hasLease'>
   /** @returns the proposal's sequence number, or undefined if it was dropped */
   readonly append: (command: PdCommand | EtcdProposal) => number | undefined
-  /** As of RaftLinks. */
+  /** Has the same meaning as `RaftLinks.isReplicating`. */
   readonly isReplicating?: () => boolean
 }
 
@@ -58,9 +58,9 @@ export class EtcdReplica {
 
   /** False until every node of the cluster supports the store. */
   get isEnabled(): boolean { return hasFeature(this.#ports.state().features, 'etcd') }
-  /** As applied on this member. Do not keep it: a Raft snapshot replaces it. */
+  /** The etcd state as applied on this member. Do not keep it: a Raft snapshot replaces it. */
   get state(): Pick<EtcdState, 'history' | 'leases' | 'isImported'> { return this.#ports.state().etcd }
-  /** Kept only while there is a subscriber. */
+  /** The recent events, which are kept only while there is a subscriber. */
   get recent(): Pick<RecentEvents, 'has' | 'eventsFrom'> { return this.#recent }
   get isClosed(): boolean { return this.#isClosed }
 

@@ -80,7 +80,7 @@ export class Proposals {
     this.send()
   }
 
-  /** For when the outcome of what was sent can no longer be learned. */
+  /** Fails the proposals that were sent, once their outcome can no longer be learned. */
   failSent(failure: EtcdFailure): void { for (const sequence of [...this.#sent.keys()]) this.applied(sequence, err(failure)) }
 
   failAll(failure: EtcdFailure): void {

@@ -12,7 +12,7 @@ import type { MemberNode } from '../member-node.js'
 /** Founding members have 32-bit name hashes as ids. Random ids lie above that range, so the two never collide. */
 export const drawMemberId = (random: Random): number => 2 ** 32 + random.below(2 ** 20) * 2 ** 30 + random.below(2 ** 30)
 
-/** Five members, plus two replacements that are joining. */
+/** The member limit: five members, plus two replacements that are joining. */
 const membersMax = 7
 const namePattern = /^[^\s,=\p{C}]{1,128}$/u
 

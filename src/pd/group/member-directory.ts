@@ -11,7 +11,7 @@ export class MemberDirectory {
   readonly #peerUrls = new Map<number, readonly string[]>()
   /** The member list of another member. A member that was down does not know those that joined meanwhile. */
   #listed: readonly PdMember[] = []
-  /** From a member that knows no leader. The list may be outdated, so it only adds members to contact. */
+  /** Members reported by a member that knows no leader. The list may be outdated, so it only adds members to contact. */
   #mentioned: readonly PdMember[] = []
   readonly #inUse = new Map<number, string>()
 

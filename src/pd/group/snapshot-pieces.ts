@@ -9,7 +9,7 @@ import type { Message } from '../../raft/types.js'
 const wholeBytesMax = limits.frameBytesMax - (64 << 10)
 /** The leader sends one piece a tick, so that heartbeats do not wait behind the whole snapshot. */
 const pieceBytes = 4 << 20
-/** Above twice the etcd store's limit: the history keeps its latest revision, which may have deleted every key. */
+/** The largest PD snapshot. It exceeds twice the etcd store's limit, because the history keeps a revision that may delete every key. */
 const snapshotBytesMax = 256 << 20
 const contextBytes = 8
 

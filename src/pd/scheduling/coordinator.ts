@@ -126,8 +126,8 @@ export class Coordinator {
     if (this.#knowsAll) return undefined
     // A digest may have matched the regions that this leader inherited.
     for (const store of this.#firstDigestAtMs.keys()) if (tree.isConfirmed(store)) this.#fullyReported.add(store)
-    const awaited = [...state().stores.values()].find(({ storeId, state: life }) =>
-      life !== 'tombstone' && !this.#fullyReported.has(storeId) && liveness.silentMs(storeId, this.nowMs) < config.storeDisconnectMs)
+    const awaited = [...state().stores.values()].find(({ storeId, state: storeState }) =>
+      storeState !== 'tombstone' && !this.#fullyReported.has(storeId) && liveness.silentMs(storeId, this.nowMs) < config.storeDisconnectMs)
     if (awaited !== undefined) return `store ${awaited.storeId} has not confirmed its regions to this PD leader yet`
     this.#knowsAll = this.#fullyReported.size > 0
     return this.#knowsAll ? undefined : 'no store has confirmed its regions to this PD leader yet'

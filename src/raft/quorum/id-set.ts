@@ -33,6 +33,6 @@ export class IdSet {
     return count
   }
 
-  /** `(1 2 3)` */
+  /** Formats the set as `(1 2 3)`. */
   describe(): string { return `(${this.ids.join(' ')})` }
 }

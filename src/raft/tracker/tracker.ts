@@ -37,7 +37,7 @@ export function describeTrackerConfig(config: TrackerConfig): string {
 export class ProgressTracker implements AckedIndexes {
   readonly limits: ProgressLimits
   config: TrackerConfig = emptyTrackerConfig
-  /** Ascending by id: loops over it are in a stable order and allocate nothing. */
+  /** The members, sorted by id, so that loops over them have a stable order and allocate nothing. */
   members: readonly Progress[] = []
   readonly votes = new Map<number, boolean>()
 
@@ -62,7 +62,7 @@ export class ProgressTracker implements AckedIndexes {
     return this.config.incoming.has(id) || this.config.outgoing.has(id)
   }
 
-  /** Both halves of a joint configuration, ascending, without repetition. */
+  /** The voters of both halves of a joint configuration, ascending, without repetition. */
   voterIds(): readonly NodeId[] {
     if (this.config.outgoing.size === 0) return this.config.incoming.ids
     return IdSet.of([...this.config.incoming.ids, ...this.config.outgoing.ids]).ids

@@ -38,7 +38,7 @@ export class ConfigReader {
   readonly #machine: Machine
   readonly #unusedNames: readonly string[]
   readonly #unused = new Set<string>()
-  /** By key, or by place in the file. */
+  /** The warnings, by key, or by place in the file. */
   readonly #warnings = new Map<string, string>()
 
   constructor(schema: Schema, machine: Machine = { memoryBytes: totalmem(), memoryLimitBytes: cgroupMemoryLimit() }) {

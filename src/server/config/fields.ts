@@ -14,7 +14,7 @@ export interface Field {
   readonly default: Value
   /** Meaning, trade-off, and what zero or empty means. */
   readonly doc: string
-  /** Inclusive; in ms, bytes or units. */
+  /** The inclusive minimum, in ms, bytes or units. */
   readonly min?: number
   readonly max?: number
   /** 0 is accepted although it is below `min`, because it has a special meaning. */

@@ -6,9 +6,9 @@ import type { OnlineFile } from './online.js'
 
 /** The result of reading the file and the flags again, by key. */
 export interface ConfigChanges {
-  /** In effect from now on. */
+  /** The changed keys that are in effect from now on. */
   readonly changed: readonly string[]
-  /** These differ from the running values, and need a restart. */
+  /** The keys that differ from the running values, and need a restart. */
   readonly waiting: readonly string[]
 }
 
@@ -42,7 +42,7 @@ export class LiveConfig {
   /** The keys that were set online. */
   get onlineKeys(): readonly string[] { return Object.keys({ ...this.#online.values, ...this.#temporary }) }
 
-  /** Until the next reload. @param level  undefined: the configured one */
+  /** Overrides the log level until the next reload. @param level  undefined: the configured one */
   setLogLevel(level: LogOptions['level'] | undefined): void {
     this.#adopt(this.#base, this.#online, level === undefined ? {} : { 'log.level': level })
   }

@@ -104,7 +104,7 @@ export function written(field: Field, value: Value): Value {
   return field.kind === 'size' ? formatBytes(Number(value)) : value
 }
 
-/** For embedding programs. @throws StartupError('config') with all mistakes, one per line */
+/** Loads the configuration for embedding programs. @throws StartupError('config') with all mistakes, one per line */
 export function mustLoadConfig(schema: Schema, input: ConfigInput): ConfigValues {
   const loaded = loadConfig(schema, input)
   if (loaded.ok) return loaded.values

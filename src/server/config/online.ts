@@ -77,7 +77,7 @@ export class OnlineSettings {
 
   constructor(entries: Readonly<Record<string, Entry>> = {}) { this.#entries = entries }
 
-  /** Never throws: what cannot be used is dropped with a warning. */
+  /** Loads the saved settings. Never throws: what cannot be used is dropped with a warning. */
   static load(file: OnlineFile, base: ConfigValues): { readonly settings: OnlineSettings; readonly warnings: readonly string[] } {
     let settings = new OnlineSettings()
     try {

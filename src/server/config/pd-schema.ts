@@ -259,7 +259,7 @@ export interface PdSettings {
   readonly clientUrls: readonly string[]
   readonly advertiseClientUrls: readonly string[]
   readonly peerUrls: readonly string[]
-  /** `peerUrls` unless others are configured. */
+  /** The peer URLs that this member advertises: `peerUrls`, unless others are configured. */
   readonly advertisePeerUrls: readonly string[]
   readonly join: readonly string[]
   readonly statusAddress: string

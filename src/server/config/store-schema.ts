@@ -366,7 +366,7 @@ export interface StoreSettings {
     /** '': the default. */
     readonly address: string
     readonly advertiseAddress: string
-    /** Used only if this store creates the cluster. undefined: the default view. */
+    /** The key view that is used only if this store creates the cluster. undefined: the default view. */
     readonly initialView: KeyView | undefined
   }
   readonly labels: Readonly<Record<string, string>>

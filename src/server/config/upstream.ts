@@ -22,7 +22,7 @@ export interface Upstream {
   readonly aliases: Readonly<Record<string, string>>
   /** Further flags without their dashes, and the key that each sets. One letter is a short flag. */
   readonly flags: Readonly<Record<string, string>>
-  /** By key. undefined: the value needs no translation. */
+  /** Translations of upstream values, by key. undefined: the value needs no translation. */
   readonly translations: Readonly<Record<string, (raw: unknown, memoryBytes: number) => Translation | undefined>>
 }
 
@@ -36,7 +36,7 @@ export const isListed = (names: readonly string[], key: string): boolean =>
 export const bareNumber = (raw: unknown): number | undefined =>
   typeof raw === 'number' ? raw : typeof raw === 'string' && /^\d+(\.\d+)?$/.test(raw.trim()) ? Number(raw) : undefined
 
-/** For a limit that 0 turns off upstream. */
+/** A translation for a limit that 0 turns off upstream. */
 export const zeroMeans = (value: unknown) => (raw: unknown): Translation | undefined =>
   /^0+(\.0+)? *([KMGTP]i?B?|B)?$/.test(String(raw)) ? { raw: value } : undefined
 

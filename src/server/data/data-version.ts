@@ -34,7 +34,7 @@ function readOrEmpty(path: string): Buffer {
   }
 }
 
-/** Only reads. @throws StartupError('dataDirTooNew') */
+/** Checks the folder's format without writing. @throws StartupError('dataDirTooNew') */
 export function refuseNewerFolder(folder: string, identityFile: string): void {
   const [identityPath, logPath] = [join(folder, identityFile), join(folder, raftLogHeader.path)]
   refuseNewerIdentity(readOrEmpty(identityPath).toString(), identityPath)

@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import { ignore } from '../../common/assert.js'
 import { StartupError } from '../process/startup-error.js'
 
-/** The raft log is opened before the engine, so a folder that holds karst's data has one of these in `raft`. */
+/** Raft log files. The log is opened before the engine, so a folder that holds karst's data has such a file in `raft`. */
 const raftLogFile = /^(SECRET-KEY|\d{10})\.seg$/
 /** What `raft` and `db` may hold before the first start has finished. */
 const harmlessFile = /^(LOCK|SECRET-KEY\.tmp|lost\+found)$/

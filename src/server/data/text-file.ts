@@ -8,9 +8,9 @@ export class TextFileError extends Error {
 }
 
 export interface TextLine {
-  /** From 1. */
+  /** The line number, counted from 1. */
   readonly number: number
-  /** Without its line ending. Invalid bytes are U+FFFD. */
+  /** The line without its line ending. Invalid bytes are U+FFFD. */
   readonly text: string
   /** Set if the line has bytes that are invalid in the file's encoding. It names neither file nor line. */
   readonly mistake?: string

@@ -23,6 +23,6 @@ export class RecentLog {
     }
   }
 
-  /** Oldest first. */
+  /** The recent log lines, oldest first. */
   lines(): readonly string[] { return [...this.#lines] }
 }

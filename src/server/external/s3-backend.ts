@@ -16,7 +16,7 @@ export interface S3Policy {
 
 const advice = { unavailable: 'Try again later', credentials: 'Send credentials with the request, or give the store some' }
 
-/** It quotes no value, because a mistyped URL may have credentials in any part. */
+/** Validates the settings. The message quotes no value, because a mistyped URL may have credentials in any part. */
 function mistakeOf({ bucket, prefix, endpoint, region, accessKey, secretAccessKey }: S3Location): string | undefined {
   if (!/^[a-z0-9][\w.-]{1,254}$/i.test(bucket)) return 'the bucket name is malformed'
   if (prefix.split('/').some(part => part === '.' || part === '..')) return 'the prefix cannot have a part "." or ".."'

@@ -24,7 +24,7 @@ import { askLeader } from './leader-pages.js'
 import type { RequestTimings } from '../metrics/request-timings.js'
 import type { StatusPage, StatusPages, StatusRequest } from './status-http.js'
 
-/** Built by scripts/build.mjs. */
+/** The dashboard's page, built by scripts/build.mjs. */
 const bundle = join(packageRoot, 'dist/dashboard')
 const index = ['index.html', 'text/html'] as const
 const files = new Map<string, readonly [name: string, type: string]>([

@@ -24,7 +24,7 @@ interface Tracked {
  */
 export class HttpConnections {
   readonly #max: number
-  /** Oldest first. Under TLS, requests arrive on another socket object with the same ends. */
+  /** The connections, oldest first. Under TLS, requests arrive on another socket object with the same ends. */
   readonly #byEnds = new Map<string, Tracked>()
 
   constructor(max: number) { this.#max = max }

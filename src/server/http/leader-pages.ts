@@ -28,7 +28,7 @@ const standardPrefix = '/standard-port'
 
 interface Member {
   readonly env: Env
-  /** Authenticated by the cluster secret. undefined: no other member is known to lead. */
+  /** A channel to the leader, authenticated by the cluster secret. undefined: no other member is known to lead. */
   channelToLeader(): RpcChannel | undefined
 }
 

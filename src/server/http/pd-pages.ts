@@ -17,7 +17,7 @@ export interface PdPageSource extends ApiHost {
   readonly name: string
   readonly state: NodeState
   readonly clientAddresses: readonly string[]
-  /** On the monotonic clock, because the wall clock may step back. */
+  /** The start time, on the monotonic clock, because the wall clock may step back. */
   readonly startedAtMs: number
   readonly config: () => Readonly<Record<string, Value>>
   readonly sockets: SocketLibraryStatus

@@ -42,14 +42,14 @@ export interface StatusPages {
 export interface StatusRequest {
   /** HEAD is passed as GET. Other methods get here only from a trusted sender, and never from a cross-site page. */
   readonly method: string
-  /** Still percent-encoded. */
+  /** The request path, still percent-encoded. */
   readonly path: string
   /** The raw query with its `?`, because keys in it need not be UTF-8. */
   readonly search: string
   readonly query: URLSearchParams
   /** Empty when another member has forwarded the request. */
   readonly headers: IncomingHttpHeaders
-  /** At most `bodyBytesMax`; empty with GET, except for the one route that needs it. */
+  /** The request body: at most `bodyBytesMax`; empty with GET, except for the one route that needs it. */
   readonly body: string
   readonly trust: Trust
   /** The port that the request came to, which decides the key view. Default: extra. */
@@ -68,7 +68,7 @@ interface BytesPage {
   readonly body: Uint8Array
   readonly contentType: string
   readonly code?: number
-  /** They replace the default headers of the same names. */
+  /** Response headers, which replace the default headers of the same names. */
   readonly headers?: Readonly<Record<string, string>>
   /** If not empty, the body is one piece. Once the client has read it, the page is requested again with this cursor. */
   readonly cursor?: string

@@ -28,7 +28,7 @@ export interface StorePageSource {
   readonly storeId: StoreId | 0
   readonly address: string
   readonly startedAtWallMs: number
-  /** On the monotonic clock, because the wall clock may step back. */
+  /** The start time, on the monotonic clock, because the wall clock may step back. */
   readonly startedAtMs: number
   /** undefined until the store has recovered. */
   readonly store: StoreApi | undefined

@@ -48,7 +48,7 @@ export class RequestTimings {
     }
   }
 
-  /** Only the kinds that have been requested at least once. */
+  /** The latencies of the request kinds that have been requested at least once. */
   read(): RequestLatencies[] {
     return Array.from(this.#kinds, ([kind, { histogram, failed, errors }]) =>
       ({ kind, ...histogram.read(), errors, failedBuckets: failed.read().buckets })).filter(one => one.count > 0)

@@ -59,7 +59,7 @@ type Serve = (socket: Socket) => void
 type Protocol = 'grpc' | 'http' | 'webSocket'
 
 export interface Protocols {
-  /** For gRPC connections. The HTTP server limits its own. */
+  /** The slots for gRPC connections. The HTTP server limits its own. */
   readonly slots: ConnectionSlots
   readonly refusals?: CountedLog
   /** Absent: plaintext. */

@@ -57,7 +57,7 @@ export async function checkNodeCertificate(loaded: LoadedTls, { certPath, caPath
   if (failure !== undefined) throw problem(`and the CA ${caPath} fail a handshake with themselves: ${failure}`)
 }
 
-/** For `--config-check`. */
+/** Checks the certificate files, for `--config-check`. */
 export async function checkTlsFiles(settings: TlsSettings): Promise<{ readonly mistake?: string; readonly warnings: readonly string[] }> {
   try {
     const loaded = new TlsCredentials(settings).current

@@ -34,7 +34,7 @@ export interface ServingMember {
   readonly diagnosed: DiagnosedNode
   /** The handlers of its client ports. */
   readonly handlers: RpcHandlers
-  /** As advertised. */
+  /** The client addresses, as advertised. */
   readonly clientAddresses: readonly string[]
   /** `--grpc-addr`; '': none. */
   readonly grpcAddress: string
@@ -54,7 +54,7 @@ export class PdPorts implements Pick<Network, 'listen'> {
   readonly #webSockets = new Set<WsListener>()
   readonly #opened = new OpenSet()
   #serving: { readonly status: StatusServer; readonly grpc: LazyGrpc } | undefined
-  /** By `forwardedFor`. The configuration lists the certificates below admin, which bounds their number. */
+  /** The connections, keyed by `forwardedFor`. The configuration lists the certificates below admin, which bounds their number. */
   readonly #connections = new Map<string | undefined, Connection>()
   /** The advertised `--grpc-addr`; '': none. */
   extraAddress = ''

@@ -55,7 +55,7 @@ export class GcRequests {
     this.#cleaner?.close()
   }
 
-  /** Never rejects. */
+  /** Runs one lock sweep. Never rejects. */
   async #sweep(): Promise<void> {
     const cleaner = this.#cleaner = this.#openCleaner()
     while (this.#waiting.length > 0) {

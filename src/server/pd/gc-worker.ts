@@ -53,7 +53,7 @@ export class GcWorker {
     this.#cleaner = undefined
   }
 
-  /** Never rejects. */
+  /** Runs one GC round. Never rejects. */
   async #round(): Promise<void> {
     const { env, node, openCleaner } = this.#ports
     const target = node.leadership?.gc.target

@@ -19,7 +19,7 @@ export interface PdIdentity {
   readonly memberId: number
   /** The names of all members at this member's first start. */
   readonly members: readonly string[]
-  /** Generated once per folder. Folders from older versions have none, but they have a history. */
+  /** A token that is generated once per folder. Folders from older versions have none, but they have a history. */
   readonly token?: number
   /** The tokens of the folders that founded the group with this one, by member name. */
   readonly tokens?: Readonly<Record<string, number>>

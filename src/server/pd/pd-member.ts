@@ -79,7 +79,7 @@ export class PdProcess implements PdPageSource {
   readonly #ports: PdPorts
   readonly #recentLog: RecentLog
   readonly startedAtWallMs: number
-  /** On the monotonic clock, because the wall clock may step back. */
+  /** The start time, on the monotonic clock, because the wall clock may step back. */
   readonly startedAtMs: number
   #state: NodeState = 'starting'
   #servers: RpcServer[] = []
@@ -159,7 +159,7 @@ export class PdProcess implements PdPageSource {
   /** True once the group has a leader, so that requests can be served or redirected. */
   get isServing(): boolean { return this.#state === 'serving' && this.#leaderName !== undefined }
   get #leaderName(): string | undefined { return this.#node?.members().find(member => member.isLeader)?.name }
-  /** For `systemctl status`. */
+  /** The status line for `systemctl status`. */
   get statusLine(): string {
     if (this.#state === 'stopping') return 'stopping: transferring leadership, then closing the data'
     if (this.#state === 'starting') return this.#servers.length === 0 ? 'opening its data' : 'joining the other PD members'

@@ -17,7 +17,7 @@ export interface RecoveryOptions {
   /** Opens a channel to a store, authenticated with the cluster secret. */
   readonly channel: (address: string) => RpcChannel
   readonly failed: readonly StoreId[]
-  /** Checked between steps. */
+  /** Whether the caller has aborted; checked between steps. */
   readonly isAborted?: () => boolean
   /** Called immediately, in case the run is killed before it reports. */
   readonly onRecovered?: (loss: RecoveredLoss) => void

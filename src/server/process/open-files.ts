@@ -16,7 +16,7 @@ const freeFilesMin = 80
 const burstShare = 0.05
 /** The minimum limit with which a node starts. With less it could serve no client. */
 const filesMin = 200
-/** Enough for a few thousand clients and a few hundred table files. A lower limit causes a warning. */
+/** An open-file limit that is enough for a few thousand clients and a few hundred table files. A lower limit causes a warning. */
 const filesSafe = 4_096
 
 /** The soft limit of open files of this process, or undefined where it cannot be read. */
@@ -32,11 +32,11 @@ export function openFilesMax(): number | undefined {
 
 const incomingMax = (filesMax: number): number => Math.floor(filesMax * (1 - tablesShare)) - otherFiles
 
-/** For one gRPC listener. */
+/** The connection limit for one gRPC listener. */
 export const grpcConnectionsMax = (filesMax: number | undefined): number =>
   Math.max(1, Math.min(grpcConnectionsCap, Math.floor(incomingMax(filesMax ?? Infinity) * grpcShare)))
 
-/** For the HTTP server. `otherFiles` includes the smaller number. */
+/** The connection limit for the HTTP server. `otherFiles` includes the smaller number. */
 export const httpConnectionsMax = (filesMax: number | undefined): number => (filesMax ?? Infinity) >= 20_000 ? 512 : 64
 
 /** The configured limits, lowered to what the open-file limit allows. */

@@ -22,7 +22,7 @@ export interface NodeControls {
 
 export interface RunOptions<T extends Runnable> {
   readonly log: NodeLog
-  /** Reloaded on SIGHUP. */
+  /** The configuration, which is reloaded on SIGHUP. */
   readonly config: LiveConfig
   readonly create: (onFatal: (error: Error) => void) => T
   readonly onReady: (node: T) => void

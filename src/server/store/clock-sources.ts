@@ -11,7 +11,7 @@ export interface ClockSourcePorts {
   readonly channelTo: (to: StoreId) => RpcChannel | undefined
 }
 
-/** With PD's and the local one, this makes up to five clocks. */
+/** The most stores whose clocks are read. With PD's and the local one, this makes up to five clocks. */
 const storesMax = 3
 const ping = { sentAtMs: 0 }
 const wallMsOf = (call: CallResult<'Ping'>): number | undefined => call.answered && call.result.ok ? call.result.value.wallMs : undefined

@@ -52,7 +52,7 @@ const incarnationStepMax = 2 ** 26
 export const nextIncarnation = (previous: readonly number[], random: Random): number =>
   Math.max(0, ...previous) + 1 + random.below(incarnationStepMax)
 
-/** In CF raft, after the keys of regions (store/state-records). */
+/** The key of the identity mark: in CF raft, after the keys of regions (store/state-records). */
 const markKey = Uint8Array.of(2)
 
 export class IdentityKeeper {

@@ -64,7 +64,7 @@ export interface StorePlace extends Pick<JoinOptions, 'metaOf' | 'prepare' | 'si
   readonly engine: Engine
   readonly raftLog: RaftLog
   readonly checksum?: StoreDependencies['checksum']
-  /** For connections between zones. Absent: nothing is compressed. */
+  /** The compression for connections between zones. Absent: nothing is compressed. */
   readonly compression?: Compression | undefined
   readonly diskSpace?: StoreDependencies['diskSpace']
   readonly onFatal: (error: Error) => void
@@ -105,7 +105,7 @@ export class StoreAssembly {
   /** Set once the store has started. */
   store: StoreApi | undefined
   txns: Txns | undefined
-  /** From PD's latest heartbeat response. */
+  /** The stores from PD's latest heartbeat response. */
   knownStores: readonly StoreMeta[] = []
   clusterFeatures = 0n
   pdHeardAtMs = Number.NEGATIVE_INFINITY

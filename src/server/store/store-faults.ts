@@ -3,7 +3,7 @@ import type { RaftLog } from '../../engine/api.js'
 
 export type InnerFault = 'slow' | 'cut' | 'none'
 
-/** Well above the threshold for a slow store, and well below the election timeout. */
+/** The injected sync delay: well above the threshold for a slow store, and well below the election timeout. */
 export const slowDiskMs = 120
 const cutReason = 'cut off by the playground'
 

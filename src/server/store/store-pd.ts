@@ -31,13 +31,13 @@ export interface StorePdOptions {
   readonly pd: PdClient
   /** Called with the list of all stores from each store heartbeat response. */
   readonly onStores: (stores: readonly StoreMeta[]) => void
-  /** Likewise, with the whole response. */
+  /** Called after each store heartbeat with the whole response. */
   readonly onResponse?: (response: Responses['StoreHeartbeat']) => void
-  /** Likewise, with the stores whose disks are full or nearly full. */
+  /** Called after each store heartbeat with the stores whose disks are full or nearly full. */
   readonly onShortOfSpace: (full: readonly StoreId[], low: readonly StoreId[]) => void
-  /** Likewise, with the GC safe point. */
+  /** Called after each store heartbeat with the GC safe point. */
   readonly onSafePoint: (safePoint: Ts) => void
-  /** Likewise, with the cluster's enabled features. */
+  /** Called after each store heartbeat with the cluster's enabled features. */
   readonly onFeatures: (features: bigint) => void
   /** Called when PD refuses a store heartbeat, e.g. because the store is a tombstone. */
   readonly onRefused: (error: PdRefusedError) => void

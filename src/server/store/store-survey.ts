@@ -74,7 +74,7 @@ const highestOf = (regions: readonly Region[]): number =>
   regions.reduce((highest, { regionId, peers }) => peers.reduce((most, peer) => Math.max(most, peer.peerId, peer.storeId),
     Math.max(highest, regionId)), 0)
 
-/** Includes removed replicas, because their ids must never be reused. */
+/** The highest id in the Raft log. It includes removed replicas, because their ids must never be reused. */
 function highestInLog(log: RaftLog): number {
   let highest = 0
   for (const { regionId } of log.regions()) {

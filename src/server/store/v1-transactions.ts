@@ -15,7 +15,7 @@ export class V1Transactions {
   readonly #onChange: () => void
   /** This store has a lock or a commit record in the view. */
   isHere = false
-  /** As PD last said. */
+  /** Whether the cluster has API V1 transactions, as PD last reported. */
   isInCluster = false
   #isProbing = false
   #isClosed = false

@@ -16,12 +16,12 @@ export interface TidbOptions {
   readonly program: string
   /** PD's client addresses. Without them TiDB runs on unistore, its embedded store, in memory. */
   readonly pd?: readonly string[]
-  /** For TiDB's logs and temporary files. */
+  /** The folder for TiDB's logs and temporary files. */
   readonly folder: string
   /** The preferred SQL port and status port. A port that is taken, or 0, is replaced by a free one. */
   readonly ports?: readonly [number, number]
   readonly flags?: readonly string[]
-  /** For the cluster and for TiDB's status port. The SQL port stays in plaintext. */
+  /** The certificates for the cluster and for TiDB's status port. The SQL port stays in plaintext. */
   readonly tls?: CertificateFiles | undefined
 }
 

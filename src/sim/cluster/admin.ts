@@ -47,7 +47,7 @@ export class ClusterAdmin {
     for (const client of this.world.clients) if (this.world.random.chance(0.4)) client.stir()
   }
 
-  /** Between two keys of the workload, or at one of them. */
+  /** Splits a region between two keys of the workload, or at one of them. */
   #split(): void {
     const { random, keys, txnKeys } = this.world
     const region = this.#anyRegion()

@@ -9,7 +9,7 @@ import type { Scene } from './scene.js'
 import type { VersionBook } from './version-book.js'
 
 const file = 'sim/cluster/barriers.ts'
-/** Short, because a barrier that cannot be dropped blocks GC until it expires. */
+/** The barrier's TTL is short, because a barrier that cannot be dropped blocks GC until it expires. */
 const ttlMs = 7_000
 /** The part of the TTL that the reader relies on. PD's clock may run twice as fast as the reader's. */
 const trustedMs = 3_000
@@ -51,7 +51,7 @@ export class Barriers {
     for (const owner of [...this.#held.keys()]) void this.#drop(owner)
   }
 
-  /** Never rejects. If the request to PD fails, there is no barrier to check. */
+  /** Holds a GC barrier. Never rejects: if the request to PD fails, there is no barrier to check. */
   async #hold(owner: string): Promise<void> {
     const { scheduler } = this.#scene
     try {

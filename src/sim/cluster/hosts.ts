@@ -29,7 +29,7 @@ export class Hosts {
   readonly #plan: HostPlan
   readonly #stores: readonly StoreHost[]
   readonly #random: SimRandom
-  /** Includes the stores whose disks were wiped. */
+  /** The host of each store, including the stores whose disks were wiped. */
   readonly #hostOf = new Map<StoreId, string | undefined>()
   /** The configuration version from which the rule holds. Before it, the first stores to join may have shared a host. */
   #fromConfVer = Infinity

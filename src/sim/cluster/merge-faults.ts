@@ -17,9 +17,9 @@ interface MergeScene extends Scene {
   diskOf(node: SimNode): SimDisk | undefined
 }
 
-/** Long enough for PD's merge operator to reach the source with one of its next heartbeats. */
+/** The stall is long enough for PD's merge operator to reach the source with one of its next heartbeats. */
 const stallMs = 1_500
-/** Long enough for the oracles to run once. */
+/** The stall is long enough for the oracles to run once. */
 const commitStallMs = 200
 const transferMs = 20
 

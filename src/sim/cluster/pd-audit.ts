@@ -14,7 +14,7 @@ const textOf = ({ confVer, version, term }: Known): string => `epoch ${confVer}:
 
 /** Checks that a PD leader's record of a region never goes back, however late a report arrives. */
 export class PdAudit {
-  /** `leadership:region` */
+  /** Keyed by `leadership:region`. */
   readonly #seen = new Map<string, Known>()
 
   look({ node, pd }: PdHost): void {

@@ -19,7 +19,7 @@ import type { StoreHost } from './store-host.js'
 
 const file = 'sim/cluster/replica-prober.ts'
 const meanMs = 70
-/** Longer than a slow disk's delay. */
+/** The timeout is longer than a slow disk's delay. */
 const timeoutMs = 8_000
 const txnRange = { start: engineKeyOf('t'), end: engineKeyOf('u') }
 
@@ -34,7 +34,7 @@ interface Scanned {
   readonly ts: Ts
   readonly start: Uint8Array
   readonly end: Uint8Array
-  /** `key=value`, in order. */
+  /** The rows as `key=value`, in order. */
   readonly rows: readonly string[]
 }
 

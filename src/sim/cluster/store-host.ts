@@ -19,7 +19,7 @@ import type { Scene } from './scene.js'
 
 const firstPort = 20_160
 
-/** Created once, outside any run, because AbortController is Node's own class. */
+/** A signal that never aborts. It is created once, outside any run, because AbortController is Node's own class. */
 const never = new AbortController().signal
 
 /** A store's machine, which starts a StoreAssembly on each boot. It is the simulated counterpart of server/store-node. */

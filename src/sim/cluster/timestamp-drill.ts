@@ -1,6 +1,6 @@
 /**
- * Stages the races of timestamps that stores obtain for clients, on a small calm cluster of its own. Their windows last one round trip
- * to PD, so random faults rarely hit them. The drill widens each by delaying one link.
+ * Provokes the races that arise when a store obtains a timestamp for a client, on a small cluster without other faults. Each race lasts
+ * one round trip to PD, so random faults rarely hit it. The drill widens each by delaying one link.
  */
 import type { ReadFrom } from '../../client/arguments.js'
 import type { KarstClient } from '../../client/client.js'
@@ -34,10 +34,10 @@ const rules = {
   commit: 'a repeated prewrite keeps its commit timestamp',
   ends: 'the drill of timestamps runs to its end',
 } as const
-/** Shorter than a store waits for PD. */
+/** The injected delay is shorter than a store waits for PD. */
 const heldMs = 300
 const drillMsMax = 60_000
-/** In two regions. */
+/** Two keys that lie in different regions. */
 const keys = ['a', 'z'] as const
 
 /** A snapshot, or a transaction that only reads. */

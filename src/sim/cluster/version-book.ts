@@ -70,7 +70,7 @@ export class VersionBook {
     return !this.writes.filter(row => readable.has(row)).includes(before)
   }
 
-  /** In key order, newest first. */
+  /** The writes, in key order, newest first. */
   get writes(): readonly Row[] { return [...this.#writes.values()].sort((left, right) => compareBytes(left.key, right.key)) }
   valueAt(key: Uint8Array): Uint8Array | undefined { return this.#values.get(toHex(key)) }
 

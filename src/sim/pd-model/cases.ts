@@ -9,7 +9,7 @@ export interface ModelSize {
   readonly seed: number
   readonly stores: number
   readonly regions: number
-  /** `schedule.store-limit`. */
+  /** The setting `schedule.store-limit`. */
   readonly storeLimit: number
 }
 
@@ -33,7 +33,7 @@ interface Case {
 
 export const caseMsMax = 24 * 3_600_000
 
-/** Within 10 % of the mean, or within PD's tolerance, which is larger in a small cluster. */
+/** Whether all stores are within 10 % of the mean, or within PD's tolerance, which is larger in a small cluster. */
 export function isBalanced({ stores, pd }: PdModel): boolean {
   const isEven = (values: readonly number[], unit: number): boolean =>
     spreadOf(values) <= 0.1 || Math.max(...values) - Math.min(...values) <= pd.config.tolerantRegions * unit

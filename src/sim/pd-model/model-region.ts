@@ -17,7 +17,7 @@ export interface ModelRegion {
   /** Learners that are still receiving their Raft snapshot. */
   pending: readonly PeerRef[]
   bytes: number
-  /** Per second. */
+  /** Reads per second. */
   reads: number
   writes: number
 }
@@ -25,7 +25,7 @@ export interface ModelRegion {
 export const keysEnd = 2 ** 30
 export const bytesPerWrite = 1_024
 
-/** Padded to the length of a typical short engine key. */
+/** A key that is padded to the length of a typical short engine key. */
 export const keyOf = (at: number): Uint8Array => at === 0 || at === keysEnd ? emptyBytes : utf8(String(at).padStart(27, '0'))
 export const numberOf = (key: Uint8Array): number => Number(fromUtf8(key))
 

@@ -39,7 +39,7 @@ export interface PeerLimits {
 /** A peer's callbacks to the simulation. */
 export interface PeerEvents {
   send(peer: RaftPeer, message: Message): void
-  /** After each applied entry. */
+  /** Called after each applied entry. */
   applied(peer: RaftPeer, entry: Entry): void
   completed(id: number, result: CommandResult): void
   readReady(id: number, peer: RaftPeer): void

@@ -25,7 +25,7 @@ import type { PeerEvents, PeerLimits } from './peer.js'
 import type { Scene, Slot } from './scene.js'
 
 const namingMsMax = 2_000
-/** Shorter than (leaseTicks - 1) ticks by more than two clocks can drift apart. */
+/** The lease is shorter than (leaseTicks - 1) ticks by more than two clocks can drift apart. */
 const leaseMs = 500
 
 export interface RaftLevelPlan {

@@ -6,7 +6,7 @@ import { storeLimits } from '../config.js'
 export class LeaderPace {
   readonly #driver: Driver
   readonly #config: StoreConfig
-  /** As of the last tick. */
+  /** The index as of the last tick. */
   #seenIndex = 0
   #seenCommit = 0
   #tickedAtMs = -Infinity

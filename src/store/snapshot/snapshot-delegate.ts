@@ -70,7 +70,7 @@ function failureOf(failure: string, refusal: ServerError | undefined): Outcome {
 export class SnapshotDelegate {
   readonly #shared: StoreShared
   readonly #sender: Sender
-  /** By the id of the leader's snapshot. */
+  /** The tasks, by the id of the leader's snapshot. */
   readonly #tasks = new Map<string, Task>()
 
   constructor(shared: StoreShared, sender: Sender) {

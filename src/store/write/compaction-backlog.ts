@@ -15,7 +15,7 @@ export const backlogLimits = {
   /** A writer that was idle may catch up by this much. */
   burstMs: 100,
   pauseMsMin: 2,
-  /** Below the time for which a transfer, split or merge waits for the writes of observers. */
+  /** The longest pause: below the time for which a transfer, split or merge waits for the writes of observers. */
   pauseMsMax: 500,
   /** A region may need its snapshot to regain a quorum, so a store that stays behind still takes one at this interval. */
   snapshotGapMs: 10_000,
@@ -47,7 +47,7 @@ export class CompactionBacklog<Peer> {
 
   constructor(ports: Ports<Peer>) { this.#ports = ports }
 
-  /** From 0, while compaction keeps up, to 1, where RocksDB stalls or writes are rejected. */
+  /** The backlog level: from 0, while compaction keeps up, to 1, where RocksDB stalls or writes are rejected. */
   get level(): number { return this.#level }
   /** Bulk input should wait. */
   get isBehind(): boolean { return this.#level > 0 }

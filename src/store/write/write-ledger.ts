@@ -9,7 +9,7 @@ export const noOptions: WriteOptions = {}
 
 /** A client write, from admission until it is applied. */
 export interface QueuedWrite {
-  /** Released once they are in a Raft entry. */
+  /** The write's records, which are released once they are in a Raft entry. */
   records: Uint8Array
   readonly bytes: number
   readonly version: number

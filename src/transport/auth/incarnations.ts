@@ -12,7 +12,7 @@ interface Instance {
  * store, PD members on a PD member.
  */
 export class Incarnations {
-  /** Bounded by the number of nodes, because only connections that proved the cluster secret are recorded. */
+  /** The map is bounded by the number of nodes, because only connections that proved the cluster secret are recorded. */
   readonly #nodes = new Map<number, Instance>()
 
   /** @returns the id's current incarnation if `theirs` is older */

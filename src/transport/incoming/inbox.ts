@@ -23,7 +23,7 @@ export class Inbox {
     this.#reader = reader
   }
 
-  /** Includes the whole current message until it is finished, because decoded values are views into it. */
+  /** The bytes held, including the whole current message until it is finished, because decoded values are views into it. */
   get bytes(): number { return this.#bytes }
   get isEmpty(): boolean { return this.#next.length === 0 && (!this.#isReading || this.#reader.isAtEnd) }
 

@@ -36,7 +36,7 @@ export interface ServerParts<C extends Schedulable> {
   readonly held: Held
   /** The bytes of requests that are running, or waiting for response memory. */
   readonly requests: Quota
-  /** For the requests of clients. */
+  /** The slab for the requests of clients. */
   readonly slab: ByteSlab
   readonly decoder: FrameDecoder
   readonly writers: WriterPool

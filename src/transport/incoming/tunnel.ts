@@ -29,7 +29,7 @@ export const tunnelLimits = {
   pauseBytes: 1 << 20,
 } as const
 
-/** Whose requests a connection carries. */
+/** The identity of the client whose requests a connection carries. */
 export type Caller = Pick<Connection, 'remote' | 'identity' | 'isLocal'>
 
 /** `forwardedFor` can only lower a connection's rights. A relayed client is never local. */

@@ -11,7 +11,7 @@ export class ConnectionMemory {
   /** Set when the client is known. Until then it can make no request. */
   #requests: Share | undefined
   #responses: Share | undefined
-  /** For responses that are being made. */
+  /** The bytes reserved for responses that are being built. */
   #reservedBytes = 0
   unreadBytes = 0
 

@@ -21,7 +21,7 @@ const announcesSmall = (announced: string): boolean => /^\d+$/.test(announced) &
 export class LargeMessageSlots {
   readonly #env: Env
   readonly #max: number
-  /** For certificates below admin. */
+  /** The quota for certificates below admin. */
   readonly #quota: Quota
   #used = 0
   #denied = 0

@@ -39,10 +39,10 @@ export interface LinkParts {
   readonly hello: () => Hello
   /** Set for nodes. A client has none. */
   readonly secret: ClusterSecret | undefined
-  /** Shared by all of the owner's connections to this address. */
+  /** The failure log, shared by all of the owner's connections to this address. */
   readonly log: LinkLog
   readonly path: PeerPath
-  /** Used for segments to another zone, if the other side has it too. */
+  /** Compresses segments to another zone, if the other side supports it too. */
   readonly compression?: Compression | undefined
 }
 

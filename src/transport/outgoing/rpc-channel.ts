@@ -27,9 +27,9 @@ export interface ChannelOptions {
   readonly secret?: ClusterSecret | undefined
   /** Share one among the channels that use the same signals. Default: a new one. */
   readonly aborts?: AbortWatch | undefined
-  /** Shared by a node's connections to one other node. Default: a new one. */
+  /** The path state, shared by a node's connections to one other node. Default: a new one. */
   readonly path?: PeerPath | undefined
-  /** For a node's requests to a node in another zone. */
+  /** Compresses a node's requests to a node in another zone. */
   readonly compression?: Compression | undefined
 }
 

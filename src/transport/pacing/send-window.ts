@@ -1,7 +1,7 @@
 /** Sizes are in bytes and times in ms. */
 const windowLimits = {
   bytesMin: 8 << 10,
-  /** Sent at once on a path whose rate is unknown. */
+  /** The bytes sent at once on a path whose rate is unknown. */
   initialBytes: 32 << 10,
   bytesMax: 32 << 20,
   /** The queueing delay that bulk data may cause is a third of the round-trip time, within these bounds. */

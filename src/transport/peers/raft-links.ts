@@ -18,9 +18,9 @@ export interface RaftLinksOptions {
   readonly hello: () => Hello
   readonly secret: ClusterSecret
   readonly incarnations?: Incarnations | undefined
-  /** Shared with the node's channels to the same nodes. Default: new ones. */
+  /** The path states, shared with the node's channels to the same nodes. Default: new ones. */
   readonly paths?: PeerPaths | undefined
-  /** For messages to nodes in other zones. */
+  /** Compresses messages to nodes in other zones. */
   readonly compression?: Compression | undefined
   /** Called when an authenticated node reports a newer incarnation of this one. This process must then exit. */
   readonly onSuperseded?: (() => void) | undefined
@@ -39,7 +39,7 @@ const backlogAfterMs = 2_000
 
 export interface RaftLinksHandle extends RaftLinks {
   isReplicating(): boolean
-  /** Includes those of the paths. */
+  /** The metrics of the links, including those of the paths. */
   metrics(): Record<string, number>
   close(): void
 }

@@ -24,7 +24,7 @@ interface Lane {
 }
 
 export interface AppendPorts {
-  /** Shared by the connections to all other stores. */
+  /** The state is shared by the connections to all other stores. */
   readonly ends: StaggeredEnds
   /** @returns an owned frame; undefined if the envelopes were dropped */
   encode(envelopes: readonly RaftEnvelope[]): Uint8Array | undefined

@@ -151,7 +151,7 @@ type Write = (bytes: Uint8Array, trial: CompressionTrial, flags: number) => void
 
 /** The frames that wait on one stream. */
 class StreamQueue implements PacedStream {
-  /** Since when it has not been empty. */
+  /** When the queue last became non-empty. */
   busySinceMs = Infinity
   readonly #write: Write
   readonly #trial = new CompressionTrial()

@@ -20,7 +20,7 @@ import { refusalHeader } from '../tls/tls-errors.js'
 import type { TlsAcceptor } from '../tls/acceptor.js'
 import { messageToClient } from './ws-message.js'
 
-/** Loaded on first use: a store on uWebSockets.js never needs it. */
+/** The `ws` package is loaded on first use: a store on uWebSockets.js never needs it. */
 const library = () => createRequire(import.meta.url)('ws') as { readonly WebSocketServer: typeof WebSocketServer }
 
 /** A client that does not respond to a close frame within this time is disconnected. */
@@ -49,7 +49,7 @@ export class WsListener implements Listener {
   readonly #accept: (connection: Connection) => ConnectionHandler
   readonly #onGone: () => void
   readonly #admission: Admission
-  /** For certificates below admin. Admission limits everybody by address. */
+  /** The quota for certificates below admin. Admission limits everybody by address. */
   readonly #quota: Quota
   readonly #sockets = new Set<WsSocket>()
   readonly #http = createServer({ maxHeaderSize: upgradeHeaderBytesMax, connectionsCheckingInterval: tickMs }, (request, response) => {

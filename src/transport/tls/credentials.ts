@@ -86,13 +86,13 @@ export class TlsCredentials {
     return this.#loaded
   }
 
-  /** For `tls.connect` and `https.get`. The server's certificate must name `host`. */
+  /** Options for `tls.connect` and `https.get`. The server's certificate must name `host`. */
   dialOptions(host: string): ConnectionOptions {
     // rejectUnauthorized is explicit, so that NODE_TLS_REJECT_UNAUTHORIZED cannot turn verification off.
     return { host, secureContext: this.current.context, rejectUnauthorized: true, ...(isIP(host) === 0 && { servername: host }) }
   }
 
-  /** Never rejects. Without a `check` hook, new files are in use when this returns. */
+  /** Reloads the files. Never rejects. Without a `check` hook, new files are in use when this returns. */
   async reload(): Promise<void> {
     if (this.#isChecking) return
     this.#isChecking = true

@@ -42,7 +42,7 @@ export interface Watched {
   /** An epoch in which the region contained the whole range. */
   readonly epoch: Epoch
   readonly start: Uint8Array
-  /** Clipped to the region. */
+  /** The end key, clipped to the region. */
   readonly end: Uint8Array
   readonly cursor: Cursor
 }

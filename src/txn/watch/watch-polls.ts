@@ -20,7 +20,7 @@ export interface Poll extends Watched {
  */
 export class WatchPolls {
   readonly active = new Set<Poll>()
-  /** Their cursors are not updated while they are here. */
+  /** The parked polls. Their cursors are not updated while they are here. */
   readonly #parked = new Set<Poll>()
   readonly #byRange = new RangeIndex<Poll>()
   #wanting = 0

@@ -9,7 +9,7 @@ export interface TxnLine {
   readonly value?: unknown
   readonly time_ns?: string | number
   readonly pessimistic?: boolean
-  /** Decimal. */
+  /** The start timestamp, in decimal. */
   readonly start_ts?: string
   readonly commit_ts?: string
 }

@@ -17,7 +17,7 @@ export const librarySource = (client: KarstClient, lockTtlMs: number): TxnSource
 class LibraryTxn implements CheckedTxn {
   constructor(readonly txn: Transaction) {}
 
-  /** Known after the first read, lock or commit. */
+  /** The start timestamp, which is known after the first read, lock or commit. */
   get startTs(): Ts { return ts(this.txn.startTs ?? 0n) }
 
   async get(keys: readonly string[]): Promise<ReadonlyMap<string, string>> {

@@ -50,7 +50,7 @@ export interface Answer<N extends Name> {
   readonly wasRepeated: boolean
 }
 
-/** In engine keys. Neither bound is empty. */
+/** A range in engine keys. Neither bound is empty. */
 export interface EngineRange { readonly start: Uint8Array; readonly end: Uint8Array }
 interface Page { readonly value: Responses['KvScan']; readonly rest: EngineRange | undefined }
 

@@ -83,7 +83,7 @@ class Stream implements Sender {
 }
 
 export interface Path {
-  /** From the caller's zone to the callee's. */
+  /** The link from the caller's zone to the callee's. */
   readonly out: ZoneLink
   readonly back: ZoneLink
 }

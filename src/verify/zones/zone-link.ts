@@ -33,7 +33,7 @@ export class ZoneLink {
   /** Bytes delivered so far. */
   bytes = 0
   readonly #time: LinkTime
-  /** In the order in which they may next send a packet. */
+  /** The senders, in the order in which they may next send a packet. */
   readonly #senders = new Set<Sender>()
   readonly #inFlight: { readonly atMs: number; readonly packet: Packet }[] = []
   #busyUntilMs = 0

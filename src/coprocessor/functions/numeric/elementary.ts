@@ -22,7 +22,7 @@ function powerOfTwo(exponent: number): number {
   return scratch.getFloat64(0)
 }
 
-/** Two steps, because the factor alone may be out of range. */
+/** Multiplies by a power of two in two steps, because the factor alone may be out of range. */
 const ldexp = (x: number, exponent: number): number => x * powerOfTwo(exponent >> 1) * powerOfTwo(exponent - (exponent >> 1))
 
 /** a * b + c, with the rounding errors of both operations added back. */
@@ -53,7 +53,7 @@ export function exp(x: number): number {
 const logOddTerms = [0.14798198605116586, 0.1818357216161805, 0.2857142874366239, 0.6666666666666735]
 const logEvenTerms = [0.15313837699209373, 0.22222198432149784, 0.3999999999940942]
 
-/** For a positive x. */
+/** The natural logarithm of a positive x. */
 export function log(x: number): number {
   if (x === Infinity) return x
   const [fraction, exponent] = frexp(x)
@@ -101,7 +101,7 @@ export function pow(x: number, y: number): number {
 const fixedPointBits = 1280n
 let fourOverPi: bigint | undefined
 
-/** In fixed point, by Machin's formula. */
+/** Computes 4/π in fixed point, by Machin's formula. */
 function computeFourOverPi(): bigint {
   const inverseArctangent = (n: bigint): bigint => {
     let sum = 0n

@@ -12,7 +12,7 @@ export type Leg =
 
 export interface JsonPath {
   readonly legs: readonly Leg[]
-  /** It has a wildcard or a range. */
+  /** The path has a wildcard or a range, so it can select several values. */
   readonly isMultiple: boolean
 }
 

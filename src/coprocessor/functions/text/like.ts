@@ -55,7 +55,7 @@ function matchItems(text: Bytes, items: readonly number[], { isBytes, keyOf }: A
   return next === items.length
 }
 
-/** For a pattern of exact pieces with `%` between them. */
+/** Builds a matcher for a pattern of exact pieces with `%` between them. */
 function matchPieces(pieces: readonly Bytes[]): (text: Bytes) => boolean {
   const [first, last, middle] = [pieces[0]!, pieces.at(-1)!, pieces.slice(1, -1)]
   if (pieces.length === 1) return text => text === first

@@ -14,9 +14,9 @@ import type { Bytes, Int } from '../../types/values.js'
 interface Step { readonly months: bigint; readonly micros: bigint }
 
 export interface Unit {
-  /** From the largest field to the smallest. A compound unit has several. */
+  /** The fields of the interval, from the largest field to the smallest. A compound unit has several. */
   readonly steps: readonly Step[]
-  /** It makes a DATE a DATETIME. */
+  /** The interval has a time part, which turns a DATE into a DATETIME. */
   readonly hasClock: boolean
 }
 
@@ -45,9 +45,9 @@ export interface Interval {
   readonly months: number
   readonly days: number
   readonly micros: number
-  /** From turning the amount into text. It is reported even if the date is NULL. */
+  /** The warning from turning the amount into text. It is reported even if the date is NULL. */
   readonly amountProblem: Warning | undefined
-  /** From reading the text. The numbers hold what could be read. */
+  /** The warning from reading the text. The numbers hold what could be read. */
   readonly problem: Warning | undefined
   /** Its unit is MICROSECOND. */
   readonly isInMicros: boolean

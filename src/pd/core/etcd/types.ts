@@ -5,7 +5,7 @@ export const etcdLimits = {
   /** Current keys and values, with `versionOverheadBytes` for each key. */
   liveBytesMax: 64 << 20,
   liveKeysMax: 1 << 18,
-  /** Superseded versions and events. The oldest revisions are compacted to stay below it. */
+  /** The size limit of superseded versions and events. The oldest revisions are compacted to stay below it. */
   historyBytesMax: 3 << 20,
   versionOverheadBytes: 64,
   /** All keys and values of one request; etcd's default. */

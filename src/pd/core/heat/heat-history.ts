@@ -14,7 +14,7 @@ const columnKeyBytesMax = 2 << 20
 const spanBytes = 24
 /** The memory of a key apart from its text: the string header and its entry in `#keys`. */
 const keyOverheadBytes = 128
-/** Together with the two steps that HeatRecorder has open, this is less than 32 MiB. */
+/** The default memory limit. With the two steps that HeatRecorder has open, the total is less than 32 MiB. */
 const bytesMaxDefault = 26 << 20
 
 export const floorTo = (ms: number, unitMs: number): number => Math.floor(ms / unitMs) * unitMs

@@ -10,7 +10,7 @@ export interface HeatWindow {
   /** start < end, as text (key-text.ts). */
   readonly start: string
   readonly end: string
-  /** At most an hour apart. */
+  /** The start of the time range, at most an hour before its end. */
   readonly fromMs: number
   readonly toMs: number
   readonly rowsMax: number

@@ -23,7 +23,7 @@ export function matches(labels: Labels, constraints: readonly LabelConstraint[])
   return constraints.every(constraint => holds(constraint, labels))
 }
 
-/** `zone in dc1 dc2, disk exists` */
+/** Formats constraints as `zone in dc1 dc2, disk exists`. */
 export const constraintsText = (constraints: readonly LabelConstraint[]): string =>
   constraints.map(({ key, op, values }) => [key, op, ...values].join(' ')).join(', ')
 

@@ -165,12 +165,12 @@ export function fitRegion(of: FitCase, leaderId: PeerId): RegionFit {
     const leading = isMismatch(rule, view, leaderId) ? weights.leading : 0
     return silent + near.get(view)! * weights.near + role + leading + ranks.get(view)! * weights.rank
   }
-  const nobody = slots.map(() => weights.missing)
+  const unfilled = slots.map(() => weights.missing)
   const byMerit = (left: PeerView, right: PeerView): number =>
     Number(isVoter(right)) - Number(isVoter(left)) || ranks.get(left)! - ranks.get(right)!
   const { chosen } = barredChoices(groups.map(group => group.toSorted(byMerit))).map(barred => {
     const costs = slots.map(({ rule }) =>
-      [...peers.map(view => isVoting(rule) && barred.includes(view) ? 2 * weights.missing : costOf(view, rule)), ...nobody])
+      [...peers.map(view => isVoting(rule) && barred.includes(view) ? 2 * weights.missing : costOf(view, rule)), ...unfilled])
     const columns = assign(costs)
     return { chosen: columns, cost: columns.reduce((sum, column, slot) => sum + costs[slot]![column]!, 0) }
   }).reduce((best, one) => one.cost < best.cost ? one : best)

@@ -8,15 +8,15 @@ export interface ScheduleConfig {
   readonly regionScheduleLimit: number
   /** `store-limit`: regions per minute that may move into a store, and out of it. */
   readonly storeLimit: number
-  /** `max-snapshot-count`. */
+  /** The setting `max-snapshot-count`. */
   readonly maxSnapshots: number
   /** `tolerant-size-ratio`: stores may differ by this many average regions. */
   readonly tolerantRegions: number
   /** `high-space-ratio`: above this share of its disk, a store's data counts more in its score. */
   readonly highSpaceRatio: number
-  /** `move-cooldown`. */
+  /** The setting `move-cooldown`. */
   readonly cooldownMs: number
-  /** `slow-store-recovery`. */
+  /** The setting `slow-store-recovery`. */
   readonly slowRecoveryMs: number
 }
 

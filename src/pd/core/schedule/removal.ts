@@ -90,7 +90,7 @@ function lackOfSpace(
 ): readonly string[] {
   const diskOf = ({ view }: StoreSums): string => labelOf(view.meta.labels, diskLabel)
   const bytesOn = (stores: readonly StoreSums[]): number => stores.reduce((sum, { storeId }) => sum + tree.byStore.bytesOn(storeId), 0)
-  const roomOf = (store: StoreSums): number => {
+  const freeBytesOf = (store: StoreSums): number => {
     const { space, regions } = store.view
     if (isLowSpace(space, regions, config)) return 0
     const belowLine = space.availableBytes - (1 - config.lowSpaceRatio) * space.capacityBytes
@@ -100,9 +100,9 @@ function lackOfSpace(
     return space.capacityBytes === 0 ? Infinity : freed + (belowLine > 0 ? belowLine : space.availableBytes - space.reserveBytes)
   }
   const rooms = new Map<object, number>()
-  for (const store of others) rooms.set(voterPlaceOf(store), (rooms.get(voterPlaceOf(store)) ?? 0) + roomOf(store))
+  for (const store of others) rooms.set(voterPlaceOf(store), (rooms.get(voterPlaceOf(store)) ?? 0) + freeBytesOf(store))
   const bytes = bytesOn(leaving)
-  const room = [...rooms].reduce((sum, [place, free]) => sum + Math.min(free, bytes - (shared.get(place) ?? 0)), 0)
+  const freeBytes = [...rooms].reduce((sum, [place, free]) => sum + Math.min(free, bytes - (shared.get(place) ?? 0)), 0)
   const mib = (count: number): string => `${Math.round(count / 2 ** 20)} MiB`
-  return bytes <= room ? [] : [`it holds ${mib(bytes)}, and the other stores have room for ${mib(room)}: add space`]
+  return bytes <= freeBytes ? [] : [`it holds ${mib(bytes)}, and the other stores have room for ${mib(freeBytes)}: add space`]
 }

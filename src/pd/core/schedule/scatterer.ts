@@ -10,7 +10,7 @@ import type { Round } from './round.js'
 import { scatterLayout, scatterSteps } from './scatter-plan.js'
 import type { ScatterLayout, Tally } from './scatter-plan.js'
 
-/** Bounded by the operator history, so that the outcome of every job can be looked up. */
+/** The scatter queue is bounded by the operator history, so that the outcome of every job can be looked up. */
 export const scatterQueueMax = historyMax
 const groupsMax = 64
 /** A group's tally is reset after this long without a new region. */
@@ -39,7 +39,7 @@ export class Scatterer {
   readonly decisions = new Decisions(scatterName)
   readonly #history: OperatorHistory
   readonly #jobs = new Map<RegionId, Job>()
-  /** In order of last use, oldest first. */
+  /** The scatter groups, in order of last use, oldest first. */
   readonly #groups = new Map<string, { readonly tally: Tally; readonly atMs: number }>()
 
   constructor(history: OperatorHistory) { this.#history = history }

@@ -1,7 +1,7 @@
 import { storeId } from '../../../common/ids.js'
 import type { StoreId } from '../../../common/ids.js'
 
-/** In run order. Earlier schedulers get the first choice of regions and operator slots. */
+/** The scheduler kinds, in run order. Earlier schedulers get the first choice of regions and operator slots. */
 export const schedulerKinds = [
   'evict-stopping-store', 'evict-slow-store', 'evict-leader', 'grant-leader', 'balance-hot-region', 'scatter-range', 'balance-leader',
   'balance-region', 'shuffle-leader', 'shuffle-region', 'random-merge',

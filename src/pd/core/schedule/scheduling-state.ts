@@ -39,7 +39,7 @@ type Stores = ReadonlyMap<StoreId, StoreMeta>
 export class SchedulingState {
   readonly #schedulers = new Map<string, SchedulerEntry>(defaultSchedulers.map(name => [name, entryOf(name, '', '')]))
   readonly #limits = new Map<StoreId, number>()
-  /** Encoded separately, because it was added in a later version of the state format. */
+  /** The tuning is encoded separately, because it was added in a later version of the state format. */
   readonly tuning = new Tuning()
   #isPaused = false
   #slowStore: StoreId | undefined
@@ -50,7 +50,7 @@ export class SchedulingState {
   /** The store that evict-slow-store keeps leaders off, together with the rest of its node. There is at most one. */
   get slowStore(): StoreId | undefined { return this.#slowStore }
 
-  /** In run order. */
+  /** The schedulers, in run order. */
   get schedulers(): readonly SchedulerEntry[] {
     return [...this.#schedulers.values()].sort((left, right) =>
       schedulerKinds.indexOf(left.kind) - schedulerKinds.indexOf(right.kind) || (left.name < right.name ? -1 : 1))

@@ -16,7 +16,7 @@ const sampleMs = 1_000
 
 interface Course {
   readonly state: 'preparing' | 'removing'
-  /** In bytes, as counted by `weightOf`. */
+  /** The total, in bytes, as counted by `weightOf`. */
   total: number
   left: number
   activeAtMs: number

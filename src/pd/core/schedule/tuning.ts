@@ -59,7 +59,7 @@ export class Tuning {
 const sorted = <K, V>(entries: Iterable<[K, V]>): [K, V][] => [...entries].sort(([left], [right]) => left < right ? -1 : 1)
 const readSettings = (reader: ByteReader): Record<string, Setting | null> => JSON.parse(reader.text()) as Record<string, Setting | null>
 
-/** In thousandths. */
+/** Writes a store's weights in thousandths. */
 const writeWeights = (writer: ByteWriter, { leader, region }: StoreWeights): ByteWriter =>
   writer.uint(Math.round(1_000 * leader)).uint(Math.round(1_000 * region))
 const readWeights = (reader: ByteReader): StoreWeights => ({ leader: reader.uint() / 1_000, region: reader.uint() / 1_000 })

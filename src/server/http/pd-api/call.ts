@@ -73,7 +73,7 @@ export class Call {
     return run === undefined ? 0 : run.count - Number(!this.shows(run.first))
   }
 
-  /** Includes the regions that a new leader has inherited. */
+  /** The region tree, including the regions that a new leader has inherited. */
   get tree(): RegionTree { return this.leader.routes.tree }
 
   /** The standard port reports TiKV's version, because TiDB's tools check it. The other ports report karst's own. */

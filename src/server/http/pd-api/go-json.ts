@@ -14,14 +14,14 @@ export const mibOf = (bytes: number): number => Math.ceil(bytes / mebibyte)
 export const secondsOf = (ms: number): number => Math.floor(ms / 1_000)
 export const timeText = (wallMs: number): string => new Date(wallMs).toISOString()
 
-/** `1.5GiB` */
+/** Formats a size as `1.5GiB`. */
 export function sizeText(bytes: number): string {
   const units = ['B', 'KiB', 'MiB', 'GiB', 'TiB', 'PiB']
   const power = Math.min(units.length - 1, Math.floor(Math.log2(Math.max(1, bytes)) / 10))
   return `${Number((bytes / 1024 ** power).toPrecision(4))}${units[power]}`
 }
 
-/** `1h0m30s` */
+/** Formats a duration as `1h0m30s`. */
 export function durationText(ms: number): string {
   if (ms < 1_000) return ms <= 0 ? '0s' : `${Math.round(ms)}ms`
   const [hours, minutes] = [Math.floor(ms / 3_600_000), Math.floor(ms / 60_000)]

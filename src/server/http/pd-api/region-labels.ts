@@ -69,7 +69,7 @@ function shownRule(call: Call, id: string): LabelRule | undefined {
 const rulesJson = (call: Call, ids: Iterable<string>): object[] =>
   [...ids].flatMap(id => shownRule(call, id) ?? []).map(rule => ruleJson(call, rule))
 
-/** Also deletes expired rules. As in PD, a change of more than 128 rules takes several transactions. */
+/** Applies the changes, and deletes expired rules. As in PD, a change of more than 128 rules takes several transactions. */
 async function change(call: Call, sets: readonly LabelRule[], deletes: readonly string[]): Promise<void> {
   const { rules, expiredIds } = call.leader.labels
   const added = new Map(sets.map(rule => [rule.id, rule]))

@@ -55,7 +55,7 @@ interface Listing {
   readonly range?: KeyRange
   readonly limit?: number
   readonly isWanted?: (region: RegionRecord) => boolean
-  /** Reported as `count`, instead of the number of regions listed. */
+  /** A total that is reported as `count`, instead of the number of regions listed. */
   readonly total?: number
 }
 

@@ -9,7 +9,7 @@ import type { Call, Handler } from './call.js'
 import { invalid, notFound } from '../../../common/http/api-error.js'
 import { durationText, mibOf, secondsOf, sizeText, timeText } from './go-json.js'
 
-/** In the order of metapb's StoreState and NodeState. */
+/** The store states, in the order of metapb's StoreState and NodeState. */
 const states: readonly StoreMeta['state'][] = ['up', 'offline', 'tombstone']
 const nodeStates = ['preparing', 'serving', 'removing', 'removed']
 const weightRange = [0.01, 100] as const
