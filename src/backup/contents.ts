@@ -24,7 +24,7 @@ export interface Contents {
 export interface Space {
   readonly kind: RowKind
   readonly prefix: Uint8Array
-  /** Its files in the full backup, or its raw files, in key order. */
+  /** The space's files in the full backup, or its raw files, in key order. */
   readonly files: readonly DataFile[]
 }
 

@@ -99,7 +99,7 @@ class Restore {
   readonly #contents: Contents
   readonly #options: RestoreOptions
   readonly #state: RestoreState
-  /** Set by `begin`. */
+  /** The restore's record, which `begin` sets. */
   record!: RestoreRecord
 
   constructor(link: ClusterLink, backup: Backup, contents: Contents, options: RestoreOptions) {

@@ -12,7 +12,7 @@ export class LocalStores {
 
   constructor(pool: StorePool) { this.#pool = pool }
 
-  /** undefined if none of them has a replica there. */
+  /** Finds a route through the local stores; undefined if none of them has a replica there. */
   route({ key, isBefore }: Place): Promise<RegionRoute | undefined> {
     return this.#first(isBefore ? 'GetPreviousRegion' : 'GetRegion', { key }, ({ route }) => route)
   }

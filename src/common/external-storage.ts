@@ -5,7 +5,7 @@ export interface S3Location {
   readonly kind: 's3'
   readonly bucket: string
   readonly prefix: string
-  /** Empty: AWS. */
+  /** The S3 endpoint. Empty means AWS. */
   readonly endpoint: string
   readonly region: string
   readonly isPathStyle: boolean

@@ -29,7 +29,7 @@ export type AbortReason =
   | 'PessimisticLockRolledBack'
   /** An optimistic prewrite found a pessimistic lock of its own transaction, or the reverse. */
   | 'LockTypeNotMatch'
-  /** commit_ts <= start_ts. */
+  /** The commit timestamp is not above the start timestamp. */
   | 'InvalidTxnTso'
   /** The timestamp is ahead of PD's. Recording it would push other transactions' commit timestamps into the future. */
   | 'InvalidMaxTsUpdate'

@@ -7,7 +7,7 @@ import type { Epoch } from './region.js'
  */
 export interface LedSummary {
   readonly count: number
-  /** 32 bits. */
+  /** A 32-bit digest of the regions. */
   readonly digest: number
 }
 

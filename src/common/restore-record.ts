@@ -3,7 +3,7 @@ import { fromUtf8 } from './bytes.js'
 import { isObject, parseJson } from './json.js'
 import { shellWord } from './shell.js'
 
-/** Its key in PD's etcd store. An empty value means that there is none. */
+/** The key of the restore record in PD's etcd store. An empty value means that there is none. */
 export const restoreRecordKey = '/karst/unfinished-restore'
 
 export interface RestoreRecord {

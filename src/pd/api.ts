@@ -35,7 +35,7 @@ export interface StoreIncarnation {
 export interface GcBarrierRequest {
   readonly owner: string
   readonly ts: Ts
-  /** Whole milliseconds. */
+  /** The TTL in whole milliseconds. */
   readonly ttlMs: number
   /** A reason that is shown to operators who check what holds back garbage collection. */
   readonly reason: string

@@ -15,7 +15,7 @@ import type { TsoConfig } from './core/tso.js'
 export interface PdConfig extends TsoConfig, LivenessConfig, ReplicaConfig, OperatorConfig, MergeConfig, GcConfig, ScheduleConfig {
   /** The setting `tick-interval`. */
   readonly tickMs: number
-  /** PD only replicates a change of it. Each member's process applies it. */
+  /** The log level. PD only replicates a change of it, and each member's process applies it. */
   readonly logLevel: LogLevel
   readonly heartbeatTicks: number
   /** `election-interval`, in ticks; a follower waits [n, 2n). */

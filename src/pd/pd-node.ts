@@ -182,7 +182,7 @@ export class PdNode implements MemberNode {
     if (this.#awaitingLease.length === 0) return
     const waiting = this.#awaitingLease
     this.#awaitingLease = []
-    // Outside the group's turn, in which an exception would stop the member.
+    // Retry outside the group's turn, in which an exception would stop the member.
     this.#env.defer(() => { for (const retry of waiting) retry() })
   }
 

@@ -329,7 +329,7 @@ export class PdServer {
     return undefined
   }
 
-  /** All but tombstones. */
+  /** All stores except tombstones. */
   liveStores(): readonly StoreMeta[] {
     return [...this.#node.state.stores.values()].filter(store => store.state !== 'tombstone')
   }

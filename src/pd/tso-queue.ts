@@ -12,7 +12,7 @@ export interface TsoQueuePorts {
   readonly env: Env
   readonly waitingMax: number
   readonly waitMsMax: number
-  /** undefined: not now */
+  /** Issues timestamps; returns undefined if none can be issued now. */
   readonly issue: (count: number) => TsoBatch | undefined
   /** Whether requests wait only for time to pass, and not for the lease or the durable bound. */
   readonly waitsForClock: () => boolean

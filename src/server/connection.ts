@@ -35,7 +35,7 @@ export interface ConnectionOptions {
   readonly secret?: ClusterSecret
   /** The role and name of a certificate for which a node sends its requests to PD. */
   readonly forwardedFor?: string | undefined
-  /** Absent: plaintext. */
+  /** The TLS credentials. Absent: plaintext. */
   readonly tls?: TlsCredentials | undefined
   /** Returns the address to dial in place of a node's, such as that of a relay. */
   readonly redirect?: (address: string) => string
@@ -47,7 +47,7 @@ export interface Connection {
   readonly pd: PdClient
   /** One channel per address, closed with the connection. */
   channel(address: string): RpcChannel
-  /** Idempotent. */
+  /** Closes the connection. Idempotent. */
   close(): void
 }
 

@@ -24,7 +24,7 @@ export class Trace {
   /** @param print  receives every event as it happens, for `--log full` */
   constructor(readonly print: ((text: string) => void) | undefined) {}
 
-  /** 16 hex digits. */
+  /** The trace's hash, as 16 hex digits. */
   get hash(): string {
     return (this.#high >>> 0).toString(16).padStart(8, '0') + (this.#low >>> 0).toString(16).padStart(8, '0')
   }

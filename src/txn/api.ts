@@ -13,7 +13,7 @@ export interface RangeRead {
   readonly ranges: readonly EngineRange[]
 }
 
-/** Exactly one of these is called, now or in a later turn. */
+/** The outcomes of a range read. Exactly one callback is called, now or in a later turn. */
 export interface RangeReadOutcomes {
   readonly refused: (error: Result<never, ServerError>) => void
   readonly blocked: (errors: readonly KeyError[]) => void

@@ -9,7 +9,7 @@ import type { RequestTrace, Waterfall } from '../common/request-trace.js'
 export interface RequestContext {
   readonly regionId: RegionId
   readonly epoch: Epoch
-  /** 0 if unknown. */
+  /** The peer's id; 0 if unknown. */
   readonly peerId: PeerId
   /** The time limit from the request's arrival, after which the server stops working on it. 0: the server's default. */
   readonly timeoutMs: number

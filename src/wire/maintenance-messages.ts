@@ -16,7 +16,7 @@ export interface ReplicaReport {
   readonly peerId: PeerId
   readonly lastTerm: number
   readonly lastIndex: number
-  /** Its log has entries that can be applied but have not been. */
+  /** The replica's log has entries that can be applied but have not been. */
   readonly hasTail: boolean
   readonly isLeader: boolean
   readonly isDamaged: boolean

@@ -61,7 +61,7 @@ export class Child {
   isKilled = false
   readonly ready: Promise<ReadyLine>
   readonly gone: Promise<string>
-  /** How it ended; undefined while it runs. */
+  /** How the process ended; undefined while it runs. */
   end: string | undefined
   line: ReadyLine | undefined
 

@@ -10,7 +10,7 @@ import type { Cell } from './values.js'
 
 export interface AccessPath {
   readonly order: KeyOrder
-  /** Sorted and disjoint. */
+  /** The key ranges, sorted and disjoint. */
   readonly ranges: readonly KeyRange[]
   readonly isFullScan: boolean
   readonly looksUpRows: boolean

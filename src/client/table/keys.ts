@@ -52,13 +52,13 @@ export function prefixEnd(prefix: string): string {
   return last < 0 ? '' : prefix.slice(0, last) + String.fromCharCode(prefix.charCodeAt(last) + 1)
 }
 
-/** [start, end) */
+/** A half-open key range: [start, end). */
 export interface KeyRange { readonly start: string; readonly end: string }
 
 /** The keys of a table's rows, or of one of its indexes. */
 export class KeyOrder {
   readonly prefix: string
-  /** The key holds these, and sorts by them. */
+  /** The columns that the key holds and sorts by. */
   readonly columns: readonly Column[]
   /** The key is a single integer, which is stored without a type flag. */
   readonly isHandle: boolean

@@ -100,7 +100,7 @@ export class Query<Row> extends QueryRows<Row> {
     return this.#with({ conditions: [...this.statement.conditions, ...conjunctsOf(condition)] })
   }
 
-  /** Keeps these columns. */
+  /** Keeps only the named columns. */
   select<Name extends keyof Row & string>(...names: Name[]): Query<Picked<Row, Name>>
   /** Computes new columns. Later calls refer to these. */
   select<Shape extends Readonly<Record<string, Expr<unknown>>>>(build: (row: Fields<Row>) => Shape): Query<Computed<Shape>>

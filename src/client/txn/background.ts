@@ -15,7 +15,7 @@ export class Background {
   constructor(tasksMax = 1_024) { this.#tasksMax = tasksMax }
 
   get isIdle(): boolean { return this.#tasks === 0 && this.#holds.size === 0 }
-  /** A caller that adds a task now should wait for it. */
+  /** The task limit is reached, so a caller that adds a task now should wait for that task. */
   get isFull(): boolean { return this.#tasks > this.#tasksMax }
 
   /** @returns when the task has ended; never rejects */

@@ -48,7 +48,7 @@ function lowerBound(run: Run, key: Uint8Array): number {
 }
 
 export interface OwnScan {
-  /** Wire keys. */
+  /** The bounds are wire keys. */
   readonly start: Uint8Array
   readonly end: Uint8Array
   readonly isReverse: boolean

@@ -12,7 +12,7 @@ const checksMax = 32
 export class WatchBlockers {
   readonly #calls: TxnCalls
   readonly #resolver: LockResolver
-  /** Region and start timestamp of those in progress. */
+  /** The region and start timestamp of each resolution in progress. */
   readonly #busy = new Set<string>()
 
   constructor(calls: TxnCalls, resolver: LockResolver) {

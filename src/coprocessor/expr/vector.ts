@@ -5,7 +5,7 @@ export const batchRowsMax = 1024
 export interface Vector<T> {
   /** An array, or a `Float64Array` for reals and for integers that are all safe. */
   readonly values: { [row: number]: T }
-  /** 1 for NULL. */
+  /** One flag per row: 1 for NULL. */
   readonly nulls: Uint8Array
 }
 
@@ -27,7 +27,7 @@ export const newNumberVector = (rows: number): Vector<number> => ({ values: new 
 export const newSelection = (rows = batchRowsMax): Selection => ({ rows: new Uint16Array(rows), count: 0 })
 
 const everyRow = Uint16Array.from({ length: batchRowsMax }, (_, row) => row)
-/** Its `rows` are shared and must not be written. */
+/** Selects the first `count` rows. The `rows` array is shared and must not be written. */
 export const firstRows = (count: number): Selection => ({ rows: everyRow, count })
 
 export const valueAt = <T>(vector: Vector<T>, row: number): T | null => vector.nulls[row] === 1 ? null : vector.values[row]!

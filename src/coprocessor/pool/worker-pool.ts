@@ -63,7 +63,7 @@ export class WorkerPool {
   readonly #long: Lane
   /** The tasks whose outcome is still wanted. */
   readonly #jobs = new Set<Job>()
-  /** The first runs, and the others wait for it. */
+  /** The oversized jobs. The first runs, and the others wait for it. */
   readonly #oversized = new Set<Job>()
   readonly #stopping = new Set<Promise<void>>()
   readonly #usedLately = new Set<PoolWorker<Job>>()

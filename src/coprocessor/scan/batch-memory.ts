@@ -6,7 +6,7 @@ export interface ColumnBlock {
   /** Two words per row: the low and the high half of 64 bits, or the start and the end of a value in the heap. */
   readonly words: Uint32Array
   readonly nulls: Uint8Array
-  /** Its one element is 1 if an integer of the batch is not a safe integer. */
+  /** A one-element array: 1 if an integer of the batch is not a safe integer. */
   readonly hasWide: Uint8Array
   /** For each row, the number of the batch in which it was last decoded. */
   readonly decodedIn: Float64Array

@@ -59,7 +59,7 @@ export class ByteWriter {
     this.byte(rest)
   }
 
-  /** Zigzag, then LEB128. */
+  /** Writes a signed varint: zigzag, then LEB128. */
   signedVarint(value: Int): void {
     if (typeof value === 'number' && Math.abs(value) < 2 ** 52) this.varint(value < 0 ? -2 * value - 1 : 2 * value)
     else this.varint(BigInt.asUintN(64, BigInt(value) << 1n ^ BigInt.asIntN(64, BigInt(value)) >> 63n))

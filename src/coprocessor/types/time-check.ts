@@ -13,11 +13,11 @@ import type { Bytes } from './values.js'
 
 export interface DateRules {
   readonly zone: TimeZone
-  /** 0000-00-00 */
+  /** Whether the date 0000-00-00 is valid. */
   readonly allowsZeroDate: boolean
-  /** 2010-00-01 */
+  /** Whether a zero month or day, as in 2010-00-01, is valid. */
   readonly allowsZeroInDate: boolean
-  /** 2010-02-31 */
+  /** Whether a day beyond the end of its month, as in 2010-02-31, is valid. */
   readonly allowsInvalidDay: boolean
   /** Receives what is a warning in every kind of statement. */
   readonly warn: (warning: Warning) => void

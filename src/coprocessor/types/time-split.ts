@@ -4,7 +4,7 @@ import type { Bytes } from './values.js'
 
 export interface ZoneSuffix {
   readonly at: number
-  /** Empty for `Z`. */
+  /** The sign of the zone offset; empty for `Z`. */
   readonly sign: string
   readonly hours: string
   readonly minutes: string

@@ -33,7 +33,7 @@ export const clockText = (ms: number): string => new Date(ms).toTimeString().sub
 interface PanelProps {
   readonly id: string
   readonly title: string
-  /** What it shows and what to do about it, one click away. */
+  /** The help text: what the panel shows, and what to do about it. */
   readonly help: string
   readonly width?: 'third' | 'half' | 'wide'
   /** Whether the title links to the panel's URL. */

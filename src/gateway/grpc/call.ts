@@ -123,7 +123,7 @@ export const messageOverheadBytes = 256
 
 /** Handles a method of any kind without the codec. */
 export interface EncodedHandler {
-  /** Default: 16 MiB. */
+  /** The largest message. Default: 16 MiB. */
   readonly messageBytesMax?: number
   serve(stream: MessageStream): void
 }

@@ -108,7 +108,7 @@ export class Uploads {
     this.#touch(upload)
   }
 
-  /** Idempotent. */
+  /** Discards an upload. Idempotent. */
   drop(upload: Upload): void {
     if (!this.#open.delete(upload)) return
     if (this.#byId.get(upload.id) === upload) this.#byId.delete(upload.id)

@@ -14,9 +14,9 @@ interface Joining {
   readonly peerId: PeerId
   /** Whether a region heartbeat has shown it. Until then there is only the operator. */
   isSeen: boolean
-  /** This PD leader requested it, so it is not an old learner that has fallen behind. */
+  /** This PD leader requested the learner, so it is not an old one that has fallen behind. */
   readonly isNew: boolean
-  /** Its highest progress so far, and when that last increased. */
+  /** The learner's highest progress so far, and when that last increased. */
   progress: number
   movedAtMs: number
   heardAtMs: number

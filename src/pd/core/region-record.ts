@@ -18,13 +18,13 @@ export class RegionRecord {
   private constructor(
     readonly regionId: RegionId,
     readonly start: string,
-    /** Empty if unbounded. */
+    /** The end key; empty if unbounded. */
     readonly end: string,
     readonly confVer: number,
     readonly version: number,
     /** Three numbers per peer: peerId, storeId and the index of its role. */
     readonly packedPeers: readonly number[],
-    /** 0 if unknown. */
+    /** The leader's peer id; 0 if unknown. */
     readonly leaderId: PeerId,
     readonly term: number,
     readonly approximateBytes: number,

@@ -31,7 +31,7 @@ const smallLeadWindows = 5
  */
 const leadMsMax = (count: number): number => 100 - 5 * Math.floor(Math.log2(count))
 
-/** 18 bits. */
+/** The logical part of a timestamp has 18 bits. */
 export const logicalMax = (1 << 18) - 1
 
 /**

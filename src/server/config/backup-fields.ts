@@ -25,7 +25,7 @@ export const allowedLocationsRule: Rule = {
 }
 
 export interface BackupSettings {
-  /** Empty: any location. */
+  /** The allowed storage locations. Empty: any location. */
   readonly allowedLocations: readonly string[]
   readonly usesNodeCredentials: boolean
   /** The configuration file, and the keys and secrets that it names. An unset one is empty. */

@@ -11,7 +11,7 @@ import { isListed, unusedKeys } from './upstream.js'
 export interface OnlineFile {
   /** undefined: nothing was saved. */
   read(): string | undefined
-  /** Atomic and durable. */
+  /** Replaces the file's text, atomically and durably. */
   write(text: string): void
 }
 

@@ -269,7 +269,7 @@ export interface PdSettings {
   readonly dataDir: string
   /** '': the default path. */
   readonly clusterSecretFile: string
-  /** '': no token. */
+  /** The file of the status token; '' for no token. */
   readonly statusTokenFile: string
   readonly tidbHosts: readonly string[]
   readonly adminHosts: readonly string[]

@@ -35,10 +35,10 @@ export interface TlsSettings {
   readonly caPath: string
   readonly certPath: string
   readonly keyPath: string
-  /** Empty: any name. */
+  /** The allowed certificate names. Empty: any name. */
   readonly allowedNames: readonly string[]
   readonly names: Readonly<Record<Role, readonly string[]>>
-  /** The certificate must name them. */
+  /** The hosts that the certificate must name. */
   readonly hosts: NodeHosts
 }
 

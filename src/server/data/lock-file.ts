@@ -30,7 +30,7 @@ export class LockFile {
     }
   }
 
-  /** Idempotent. */
+  /** Releases the lock. Idempotent. */
   release(): void {
     if (this.#fd === undefined) return
     write(this.#fd, '')

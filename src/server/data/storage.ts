@@ -21,7 +21,7 @@ import { Placeholder } from '../store/placeholder.js'
 /** Where a PD member keeps its state. */
 export interface LogStorage {
   readonly raftLog: RaftLog
-  /** undefined: in memory. */
+  /** The data folder; undefined for storage in memory. */
   readonly folder: string | undefined
   close(): Promise<void>
 }

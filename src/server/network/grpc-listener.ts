@@ -62,7 +62,7 @@ export interface Protocols {
   /** The slots for gRPC connections. The HTTP server limits its own. */
   readonly slots: ConnectionSlots
   readonly refusals?: CountedLog
-  /** Absent: plaintext. */
+  /** The TLS acceptor. Absent: plaintext. */
   readonly tls?: TlsAcceptor | undefined
   readonly grpc: Serve
   readonly http?: Serve | undefined

@@ -11,7 +11,7 @@ export interface StartMessage {
   readonly values: StoreValues
   /** The store that the folder must hold; 0: a new one. */
   readonly storeId: number
-  /** Its share of the machine. `openFiles` 0: no lower limit. */
+  /** The store's share of the machine. `openFiles` 0: no lower limit. */
   readonly cores: number
   readonly openFiles: number
   readonly failpoints: readonly string[]

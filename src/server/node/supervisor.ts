@@ -33,7 +33,7 @@ export interface SupervisorOptions {
   readonly config: LiveConfig
   readonly log: LogSink
   readonly secret: ClusterSecret
-  /** They apply to the node and to its stores. */
+  /** Failpoints that apply to the node and to its stores. */
   readonly failpoints: readonly string[]
   /** The process must exit. */
   readonly onFatal: (error: Error) => void
@@ -88,7 +88,7 @@ export class Supervisor implements NodeFace {
 
   get stores(): readonly StoreSummary[] { return this.#layout.record.stores.map(store => this.#summaryOf(store)) }
 
-  /** For `systemctl status`. */
+  /** The status line for `systemctl status`. */
   get statusLine(): string {
     if (this.state === 'stopping') return 'stopping: transferring leaders to other hosts'
     if (this.#processes.size === 0) return `waiting for PD at ${this.#pd.addresses}`

@@ -50,7 +50,7 @@ export interface PdMemberOptions {
   readonly settings: PdSettings
   readonly log: LogSink
   readonly secret: ClusterSecret
-  /** Absent: plaintext. */
+  /** The TLS settings. Absent: plaintext. */
   readonly tls?: TlsSettings | undefined
   readonly openStorage: (env: Env) => Promise<LogStorage>
   /** Called on a failed invariant or a disk error. The process must exit; nothing has been closed. */

@@ -11,7 +11,7 @@ import type { StoreFaults } from '../store/store-faults.js'
 
 export interface NodeEnv {
   readonly env: Env
-  /** undefined: plaintext. */
+  /** The node's TLS state; undefined for plaintext. */
   readonly tls: NodeTls | undefined
   /** The metrics of its sockets. */
   metrics(): Record<string, number>

@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs'
 import { loadAddon } from '#first-use'
 import type { Addon } from '../../engine/native.js'
 
-/** Cumulative milliseconds. */
+/** Cumulative CPU times, in milliseconds. */
 export interface CpuTimes {
   readonly wallMs: number
   /** The event loop's thread on a core, and runnable without one. */

@@ -54,7 +54,7 @@ export interface StorePlace extends Pick<JoinOptions, 'metaOf' | 'prepare' | 'si
   readonly secret: ClusterSecret
   readonly pdAddresses: readonly string[]
   readonly config: StoreConfig
-  /** Absent: the default. */
+  /** The limits of in-memory pessimistic locks. Absent: the defaults. */
   readonly leaderLocks?: LeaderLockLimits
   readonly advanceMs?: () => number
   readonly slowLog?: SlowLogSettings

@@ -13,7 +13,7 @@ export interface Dice {
   shuffled<T>(list: readonly T[]): T[]
 }
 
-/** Simulated time. */
+/** A clock that shows simulated time. */
 export interface ProgramClock {
   /** Like `Date.now`: milliseconds since 1970. */
   now(): number

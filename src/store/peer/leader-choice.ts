@@ -4,7 +4,7 @@ import type { PeerRef, Region } from '../../common/region.js'
 import type { RawNode } from '../../raft/raw-node.js'
 import type { Neighbours, NeighboursHolder } from './neighbours.js'
 
-/** What it needs of StoreShared, and of a Peer. */
+/** The parts of StoreShared and of a Peer that this file needs. */
 interface Holder extends NeighboursHolder { readonly neighbours: Neighbours }
 interface Replica {
   readonly region: Region | undefined

@@ -9,7 +9,7 @@ const silentPatrolsMax = 2
 /** A store that has been disconnected for this many patrols is forgotten, unless it shares a region with this one. */
 const forgottenPatrols = 60
 
-/** What it needs of StoreShared. */
+/** The parts of StoreShared that `Neighbours` needs. */
 export interface NeighboursHolder extends Pick<StoreDependencies, 'env' | 'config'> {
   readonly deps: Pick<StoreDependencies, 'storeId' | 'topology'>
   readonly peers: ReadonlyMap<RegionId, { readonly region: Region | undefined }>
@@ -28,7 +28,7 @@ export class Neighbours {
   readonly #known = new Map<StoreId, Neighbour>()
   /** The stores whose connection was interrupted recently, as of the last patrol. */
   unstable: readonly StoreId[] = []
-  /** The longest round-trip time to any of them. */
+  /** The longest round-trip time to any neighbouring store. */
   farthestMs = 0
 
   constructor(shared: NeighboursHolder) { this.#shared = shared }

@@ -4,7 +4,7 @@ import { bytesPerSecondMin, keptRateUntil } from '../../common/minimum-rate.js'
 export interface Unfinished {
   /** Whether it is an authenticated node, whose frames are trusted and not counted. */
   readonly isPeer: boolean
-  /** Its certificate is below admin. */
+  /** The connection's certificate is below admin. */
   readonly isLimited?: boolean
   /** Closes the connection, without waiting for the rest of the frame. */
   giveUp(reason: string): void

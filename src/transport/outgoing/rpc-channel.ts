@@ -39,7 +39,7 @@ export function openChannel(options: ChannelOptions): RpcChannel { return new Ch
 interface Call {
   readonly id: number
   readonly name: RpcName
-  /** When it was made, or its last segment was sent. */
+  /** When the call was made, or its last segment was sent. */
   sinceMs: number
   deadlineMs: number
   readonly timeoutMs: number

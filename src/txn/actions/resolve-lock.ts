@@ -15,7 +15,7 @@ import type { Action } from './decide.js'
 export interface ResolvedLock {
   readonly key: Uint8Array
   readonly startTs: Ts
-  /** 0: rolled back */
+  /** The commit timestamp; 0 if the transaction was rolled back. */
   readonly commitTs: Ts
 }
 

@@ -22,7 +22,7 @@ const tooLarge: ServerError = { kind: 'LimitExceeded', limit: 'frameBytesMax', a
 type Answer = Uint8Array | undefined | ScanPage
 const overloaded = { kind: 'ServerIsBusy', reason: 'too many reads are waiting for the disk', backoffMs: 20 } as const satisfies ServerError
 
-/** Like ReadDone. `crowded`: the read pool was full when the read had to continue. */
+/** Like ReadDone. `overloaded`: the read pool was full when the read had to continue. */
 type Fetched<T> = (result: Result<T, StorageError> | typeof overloaded, blocksRead?: number) => void
 
 /** Thrown when a read misses the caches. `fetch` reads the data on a read thread. */

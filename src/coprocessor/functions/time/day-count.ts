@@ -22,7 +22,7 @@ const newYear = (year: number): number => dayNumber({ year, month: 1, day: 1 })
 
 export const dayOfYear = (date: CalendarDate): number => dayNumber(date) - newYear(date.year) + 1
 
-/** 0 for Sunday. */
+/** The day of the week, with 0 for Sunday. */
 export const weekday = ({ year, month, day }: CalendarDate): number => modulo7(epochDay(year, month, day) + 4)
 
 /** The week of a date under one of WEEK's eight modes, and the year that the week belongs to. */

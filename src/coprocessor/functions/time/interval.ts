@@ -49,7 +49,7 @@ export interface Interval {
   readonly amountProblem: Warning | undefined
   /** The warning from reading the text. The numbers hold what could be read. */
   readonly problem: Warning | undefined
-  /** Its unit is MICROSECOND. */
+  /** The interval's unit is MICROSECOND. */
   readonly isInMicros: boolean
 }
 

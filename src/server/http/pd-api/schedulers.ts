@@ -24,7 +24,7 @@ const entriesOf = (call: Call): readonly SchedulerEntry[] => call.node.state.sch
 
 function named(call: Call, name = call.param('name').text()): readonly [SchedulerEntry, ...SchedulerEntry[]] {
   const [first, ...rest] = entriesOf(call).filter(entry => [pdName(entry), fullName(entry), entry.name].includes(name))
-  // Deployment tools look for the first three words.
+  // Deployment tools match the first three words of this error message.
   if (first === undefined) throw notFound(`scheduler not found: ${quoted(name)}; there are ${listText(entriesOf(call).map(fullName))}`)
   return [first, ...rest]
 }
