@@ -12,7 +12,7 @@ export type DrainStep =
   | { readonly kind: 'removed'; readonly reason: string }
   /** A tombstone, and no region has a replica on it. */
   | { readonly kind: 'released' }
-  /** The node is back in service. */
+  /** The store is back in service. */
   | { readonly kind: 'returned' }
 
 const blocked = (reason: string): DrainStep => ({ kind: 'blocked', reason })
