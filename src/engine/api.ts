@@ -3,6 +3,7 @@ import type { LogIndex, RegionId, Term, Ts } from '../common/ids.js'
 import type { PackedKeys } from '../common/packed-keys.js'
 import type { Result } from '../common/result.js'
 import type { PackedRows, Row } from '../common/rows.js'
+import type { TikvFile, TikvRange } from '../common/tikv-file.js'
 import type { Entry, HardState } from '../raft/types.js'
 
 /** Column families. `raft` holds each region's metadata and applied index, written in the same batch as its data. */
@@ -205,6 +206,51 @@ export interface StagedRows {
   discard(): void
 }
 
+/** Error codes: invalid (malformed rows, or a staged file that is missing or damaged), noSpace, io, corruption. */
+export type FileDone<T> = (result: Result<T, StorageError>) => void
+
+/** Sorted rows beside the engine, which survive a restart. Equal rows give an equal size and checksum, however they were written. */
+export interface StagedFile {
+  /** The owner's description. */
+  readonly label: Uint8Array
+  /** Of the rows as packed records. */
+  readonly bytes: number
+  readonly checksum: number
+  /** The first and the last key of any column family. */
+  readonly smallest: Uint8Array
+  readonly largest: Uint8Array
+  /** The commit timestamps of the rows in CF write; 0 if there are none. */
+  readonly oldestTs: Ts
+  readonly newestTs: Ts
+}
+
+/** Writes a staged file on a background thread. After a failure all later calls fail. End it with `seal` or `discard`. */
+export interface StagedFileWriter {
+  /** A path for the input of `convert`, which the engine deletes. Undefined for the in-memory engine. */
+  readonly scratchPath: string | undefined
+  /** @param batch  copied and validated: puts in CF default, deletes in CF default and puts in CF write, each kind ascending */
+  add(batch: Uint8Array, done: FileDone<undefined>): void
+  /** Adds the rows of the SST file at `scratchPath`. */
+  convert(file: TikvFile, bytesMax: number, done: FileDone<TikvRange>): void
+  /** The file is durable when `done` runs. */
+  seal(label: Uint8Array, done: FileDone<StagedFile>): void
+  discard(): void
+}
+
+/** Each `done` runs in a later turn, unless the engine closes. */
+export interface IngestFiles {
+  /** The sealed files, oldest first. Call it once, before anything else: it deletes unfinished files, and may block on the disk. */
+  list(): readonly StagedFile[]
+  create(): StagedFileWriter
+  /** A page of packed records, with at least one. CF default comes before CF write. @param position  empty, or the last page's `next` */
+  read(file: StagedFile, position: Uint8Array, bytesMax: number,
+    done: FileDone<{ readonly records: Uint8Array; readonly next: Uint8Array | undefined }>): void
+  /** Adds the rows of non-empty files atomically, and keeps the files. Like `StagedRows.ingest`, **it is outside the write order**. */
+  ingest(files: readonly StagedFile[], done: FileDone<undefined>): void
+  /** A crash may bring the file back. */
+  remove(file: StagedFile): void
+}
+
 /**
  * An ordered key-value store with four column families. It has no WAL, because the Raft log serves as one: a crash loses unflushed writes,
  * and leaves a *prefix of the write order* across all column families (atomic flush). RocksEngine and MemEngine pass the same contract
@@ -226,6 +272,7 @@ export interface Engine extends EngineReader {
   snapshot(): EngineSnapshot
   /** Starts staging rows for [start, end); an empty end is unbounded. */
   stage(start: Uint8Array, end: Uint8Array): StagedRows
+  readonly ingestFiles: IngestFiles
   /** Makes everything written or submitted so far survive a crash. `onDone` runs in a later turn. */
   flush(onDone: () => void): void
   /** Reads only what would survive a crash now (RocksDB kPersistedTier). */

@@ -13,6 +13,7 @@ import { isBatch, readBatch } from './batch-writer.js'
 import type { BatchRecord } from './batch-writer.js'
 import { CowTree } from './cow-tree.js'
 import type { TreeView, Visit } from './cow-tree.js'
+import { MemIngestFiles } from './mem-ingest-files.js'
 import { MemStagedRows } from './mem-staging.js'
 import { MemVersions, without } from './mem-versions.js'
 import type { VersionRules } from './mem-versions.js'
@@ -97,6 +98,9 @@ export class MemEngine implements Engine {
     later: (read, done) => this.#readLater(read, done),
   }
   readonly #reader = new MemReader(this.#trees, this.#readPort, () => this.#freeze())
+  readonly ingestFiles = new MemIngestFiles({
+    later: run => { this.#later(this.#options.deferFlush ?? this.#options.defer, run) }, ingest: rows => { this.#ingest(rows) },
+  })
 
   constructor(options: MemEngineOptions) {
     this.#options = options
@@ -195,13 +199,19 @@ export class MemEngine implements Engine {
     const withRows = (views: readonly TreeView[]): readonly TreeView[] => views.map((view, cf) => {
       const tree = new CowTree()
       tree.restore(view)
-      for (const row of rows) if (row.cf === cf) tree.set(row.key, row.value)
+      for (const row of rows.filter(one => one.cf === cf)) {
+        if (row.op === BatchOp.Put) tree.set(row.key, row.value)
+        else tree.delete(row.key)
+      }
       return tree.freeze()
     })
     this.#changes++
     this.#flushed = withRows(this.#flushed)
     for (const flush of this.#flushes) flush.views = flush.views && withRows(flush.views)
-    for (const { cf, key, value } of rows) this.#put(cf, key, value)
+    for (const { op, cf, key, value } of rows) {
+      if (op === BatchOp.Put) this.#put(cf, key, value)
+      else this.#trees[cf]!.delete(key)
+    }
   }
 
   /** Makes everything applied so far durable, like the automatic flush of a full memtable. */
@@ -221,6 +231,7 @@ export class MemEngine implements Engine {
     this.#unapplied = 0
     this.#reads.clear()
     this.#staged.clear()
+    this.ingestFiles.dropJobs()
     this.#trees.forEach((tree, cf) => tree.restore(this.#flushed[cf]!))
     this.#applied = this.#flushedAt
     this.#closed = false
@@ -341,6 +352,7 @@ export class MemEngine implements Engine {
       this.#incarnation++
       this.#closed = true
       this.#staged.clear()
+      this.ingestFiles.dropJobs()
       for (const { onDone } of [...submits, ...flushes]) onDone()
       const reads = [...this.#reads]
       this.#reads.clear()

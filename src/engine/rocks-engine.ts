@@ -10,6 +10,7 @@ import type {
   ScanPage, SharedSnapshot, StagedRows, ValuesPage, VersionGarbage,
 } from './api.js'
 import { addon, storageError } from './native.js'
+import { RocksIngestFiles } from './rocks-ingest-files.js'
 import { RocksReads } from './rocks-reads.js'
 import { RocksStaging } from './rocks-staging.js'
 
@@ -50,6 +51,7 @@ export class RocksEngine implements Engine {
   /** This thread's reads, of the current state and of snapshots. */
   readonly reads: RocksReads
   readonly records: RecordReader
+  readonly ingestFiles: RocksIngestFiles
   readonly #staging: RocksStaging
   readonly #onError: ((error: StorageError) => void) | undefined
   #submits: Waiting[] = []
@@ -74,6 +76,7 @@ export class RocksEngine implements Engine {
       throw storageError(error)
     }
     this.reads = new RocksReads(this.#handle)
+    this.ingestFiles = new RocksIngestFiles(options.path)
     this.#staging = new RocksStaging(this.#handle)
     this.records = this.reads.recordsAt(now)
   }
@@ -255,6 +258,7 @@ export class RocksEngine implements Engine {
 
   close(): Promise<void> {
     this.#closing ??= new Promise((resolve, reject) => {
+      this.ingestFiles.close()
       if (this.#failed) {
         addon.engineClose(this.#handle)
         this.reads.end()

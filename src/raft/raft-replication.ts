@@ -41,7 +41,7 @@ export function sendAppend(raft: Raft, to: Progress): void {
 }
 
 /** Sends a snapshot only to a recently active follower, because one for a dead node is wasted work. */
-function maybeSendSnapshot(raft: Raft, to: Progress): boolean {
+export function maybeSendSnapshot(raft: Raft, to: Progress): boolean {
   if (!to.recentActive) return false
   const snapshot = raft.log.snapshot(to.id)
   if (snapshot === 'temporarilyUnavailable') return false

@@ -10,7 +10,7 @@ import { asIndex, asTerm } from './numbers.js'
 import { implausibility } from './outside.js'
 import { applyConfChange, confChangeRefusal } from './raft-confchange.js'
 import type { ConfChangeRefusal } from './raft-confchange.js'
-import { sendWithheld, withhold } from './raft-replication.js'
+import { maybeSendSnapshot, sendWithheld, withhold } from './raft-replication.js'
 import { dueTick, resume, step, tick } from './raft-step.js'
 import { Raft } from './raft.js'
 import type { ReadState, StepResult } from './raft.js'
@@ -206,6 +206,13 @@ export class RawNode {
   /** Reports that messages to `id` may have been lost. */
   reportUnreachable(id: NodeId): void {
     step(this.#raft, message({ type: MessageType.Unreachable, from: id }))
+  }
+
+  /** On the leader: sends a follower a snapshot although the log could serve it. @returns false if one is in flight or none is available */
+  sendSnapshot(id: NodeId): boolean {
+    const raft = this.#raft
+    const to = raft.role === 'leader' && id !== raft.id ? raft.tracker.get(id) : undefined
+    return to !== undefined && to.state !== 'snapshot' && maybeSendSnapshot(raft, to)
   }
 
   /** Reports whether the snapshot sent to `id` arrived. */

@@ -1,0 +1,34 @@
+// Reads an SST file of a TiKV backup, rewrites its keys, and converts its rows to karst's.
+#pragma once
+#include <atomic>
+#include <cstdint>
+#include <string>
+
+#include "row_files.h"
+
+namespace karst::ingest {
+
+/** TikvFile in src/common/tikv-file.ts describes the fields. */
+struct TikvFile {
+  enum Format : uint8_t { kWrite = 0, kLongValues = 1, kRawV1 = 2, kRawV1Ttl = 3, kRawV2 = 4 };
+  std::string path;
+  std::string oldPrefix;
+  std::string newPrefix;
+  std::string start;
+  std::string end;
+  std::string storedPrefix;
+  std::string reservedPrefix;
+  std::string regionEnd;
+  Format format = kWrite;
+  bool hasPlainKeys = false;
+  bool isEndExclusive = false;
+  uint64_t newTs = 0;
+  uint64_t keyBytesMax = 0;
+  uint64_t valueBytesMax = 0;
+  uint64_t bytesMax = 0;
+};
+
+/** @param range  gets the first and the last key after the rewrite, in TiKV's form; both are empty if no row is in the range */
+rocksdb::Status ConvertTikvFile(const TikvFile& file, const std::atomic<bool>& isStopping, RowFileWriter* writer, Fields* range);
+
+}  // namespace karst::ingest

@@ -1,0 +1,205 @@
+import { mkdirSync, readdirSync, readFileSync, rmSync } from 'node:fs'
+import { open, rm } from 'node:fs/promises'
+import { dirname, join } from 'node:path'
+import { ignore } from '../common/assert.js'
+import { compareBytes, concatBytes, emptyBytes, toHex, utf8 } from '../common/bytes.js'
+import { StorageError } from '../common/errors.js'
+import type { Ts } from '../common/ids.js'
+import { parseJson } from '../common/json.js'
+import { afterKey } from '../common/key-range.js'
+import { err, ok } from '../common/result.js'
+import { tikvFormats } from '../common/tikv-file.js'
+import type { FileDone, IngestFiles, StagedFile, StagedFileWriter } from './api.js'
+import { addon as wholeAddon, storageError } from './native.js'
+
+/** The functions of native/ingest/ingest_binding.cc. */
+const addon = wholeAddon as unknown as {
+  /** @param onDone  gets the number of each completed job, and then its error or results */
+  ingestOpen(path: string, onDone: (results: readonly (number | Error | Uint8Array[])[]) => void): object
+  ingestRun(handle: object, thread: number, job: number, kind: number, fields: readonly Uint8Array[]): void
+  ingestClose(handle: object): void
+}
+
+/** Mirrors Job::Kind in native/ingest/ingest_binding.cc. */
+const Job = { Add: 0, Convert: 1, Seal: 2, Discard: 3, Read: 4, Ingest: 5 } as const
+const Thread = { Ingest: 0, Read: 1, FirstWriter: 2 } as const
+const writerThreads = 2
+/** A file's number, then what it is: the description, a part, or a download. */
+const ownName = /^(\d+)(\.json|-\d-\d+|\.download)$/
+
+/** The contents of `N.json`. Byte strings are in hex, and timestamps decimal. */
+interface Description {
+  readonly label: string
+  readonly bytes: number
+  readonly checksum: number
+  readonly smallest: string
+  readonly largest: string
+  readonly oldestTs: string
+  readonly newestTs: string
+  /** The number of SST files for each kind of row. */
+  readonly parts: readonly number[]
+}
+
+interface DiskFile extends StagedFile {
+  readonly stem: string
+  readonly parts: readonly { readonly kind: number; readonly path: string }[]
+}
+
+const numbers = (...values: readonly (number | bigint | boolean)[]): Uint8Array =>
+  new Uint8Array(BigUint64Array.from(values, value => BigInt(value)).buffer)
+const partField = ({ kind, path }: DiskFile['parts'][number]): Uint8Array => concatBytes(Uint8Array.of(kind), utf8(path))
+
+/** The staged files of one RocksEngine, in its folder `ingest`. A file exists once its description is durable (native/LAYOUT.md). */
+export class RocksIngestFiles implements IngestFiles {
+  readonly #enginePath: string
+  readonly #folder: string
+  readonly #waiting = new Map<number, FileDone<Uint8Array[]>>()
+  #handle: object | undefined
+  #lastJob = 0
+  #lastFile = 0
+  #isClosed = false
+
+  constructor(enginePath: string) {
+    this.#enginePath = enginePath
+    this.#folder = join(enginePath, 'ingest')
+  }
+
+  list(): readonly StagedFile[] {
+    mkdirSync(this.#folder, { recursive: true })
+    const names = readdirSync(this.#folder).filter(name => ownName.test(name))
+    const files = new Map<number, DiskFile>()
+    for (const name of names) {
+      const number = parseInt(name)
+      this.#lastFile = Math.max(this.#lastFile, number)
+      const parsed = name.endsWith('.json') ? parseJson(readFileSync(join(this.#folder, name), 'utf8')) : undefined
+      if (parsed?.ok === true) files.set(number, fileOf(join(this.#folder, String(number)), parsed.value as Description))
+    }
+    for (const name of names) if (!files.has(parseInt(name)) || name.endsWith('.download')) rmSync(join(this.#folder, name))
+    return [...files].sort(([left], [right]) => left - right).map(([, file]) => file)
+  }
+
+  create(): StagedFileWriter {
+    const stem = join(this.#folder, String(++this.#lastFile))
+    const thread = Thread.FirstWriter + this.#lastFile % writerThreads
+    const scratchPath = `${stem}.download`
+    const run = (kind: number, fields: readonly Uint8Array[], done: FileDone<Uint8Array[]>): void => {
+      this.#run(thread, kind, [utf8(stem), ...fields], done)
+    }
+    return {
+      scratchPath,
+      add: (batch, done) => { run(Job.Add, [batch], result => { done(result.ok ? ok(undefined) : result) }) },
+      convert: (file, bytesMax, done) => {
+        const { format, hasPlainKeys, isEndExclusive, newTs, keyBytesMax, valueBytesMax } = file
+        run(Job.Convert, [
+          utf8(scratchPath), file.oldPrefix, file.newPrefix, file.start, file.end, file.storedPrefix, file.reservedPrefix, file.regionEnd,
+          numbers(tikvFormats.indexOf(format), hasPlainKeys, isEndExclusive, newTs, keyBytesMax, valueBytesMax, bytesMax),
+        ], result => {
+          removeAll([scratchPath])
+          done(result.ok ? ok({ start: result.value[0]!, end: result.value[1]! }) : result)
+        })
+      },
+      seal: (label, done) => {
+        run(Job.Seal, [], result => { if (result.ok) this.#describe(stem, descriptionOf(label, result.value), done); else done(result) })
+      },
+      discard: () => { run(Job.Discard, [], () => { removeAll([scratchPath]) }) },
+    }
+  }
+
+  #describe(stem: string, description: Description, done: FileDone<StagedFile>): void {
+    const file = fileOf(stem, description)
+    const finish: FileDone<StagedFile> = result => {
+      if (!result.ok) this.remove(file)
+      // Outside the promise, so that an exception in `done` is not swallowed.
+      setImmediate(() => { if (!this.#isClosed) done(result) })
+    }
+    writeDurably(`${stem}.json`, JSON.stringify(description)).then(() => { finish(ok(file)) }, (error: unknown) => {
+      const { code, message } = error as NodeJS.ErrnoException
+      finish(err(new StorageError(code === 'ENOSPC' || code === 'EDQUOT' ? 'noSpace' : 'io', message, { cause: error })))
+    })
+  }
+
+  /** A position is the index of a part (u16), and the key at which to continue in it. */
+  read(...[file, position, bytesMax, done]: Parameters<IngestFiles['read']>): void {
+    const { parts } = file as DiskFile
+    const index = position.length < 2 ? 0 : position[0]! | position[1]! << 8
+    const part = parts[index] ?? { kind: 0, path: '' }
+    const at = (number: number, key: Uint8Array): Uint8Array => concatBytes(Uint8Array.of(number, number >> 8), key)
+    this.#run(Thread.Read, Job.Read, [partField(part), position.subarray(2), numbers(bytesMax)], result => {
+      if (!result.ok) return done(result)
+      const [records, key] = result.value as [Uint8Array, Uint8Array]
+      done(ok({ records, next: key.length > 0 ? at(index, key) : index + 1 < parts.length ? at(index + 1, emptyBytes) : undefined }))
+    })
+  }
+
+  ingest(files: readonly StagedFile[], done: FileDone<undefined>): void {
+    const keys = files.flatMap(({ smallest, largest }) => [smallest, largest]).sort(compareBytes)
+    const parts = (files as readonly DiskFile[]).flatMap(file => file.parts.map(partField))
+    const fields = [keys[0]!, afterKey(keys.at(-1)!), numbers(files.reduce((sum, { bytes }) => sum + bytes, 0)), ...parts]
+    this.#run(Thread.Ingest, Job.Ingest, fields, result => { done(result.ok ? ok(undefined) : result) })
+  }
+
+  remove(file: StagedFile): void {
+    const { stem, parts } = file as DiskFile
+    removeAll([`${stem}.json`, ...parts.map(({ path }) => path)])
+  }
+
+  /** Call it before the engine closes. Pending callbacks never run. */
+  close(): void {
+    this.#isClosed = true
+    this.#waiting.clear()
+    if (this.#handle !== undefined) addon.ingestClose(this.#handle)
+  }
+
+  #run(thread: number, kind: number, fields: readonly Uint8Array[], done: FileDone<Uint8Array[]>): void {
+    if (this.#isClosed) return
+    this.#handle ??= addon.ingestOpen(this.#enginePath, results => { this.#onDone(results) })
+    this.#lastJob = this.#lastJob + 1 | 0
+    this.#waiting.set(this.#lastJob, done)
+    addon.ingestRun(this.#handle, thread, this.#lastJob, kind, fields)
+  }
+
+  #onDone(results: readonly (number | Error | Uint8Array[])[]): void {
+    for (let at = 0; at < results.length; at += 2) {
+      const [job, result] = [results[at] as number, results[at + 1]]
+      const done = this.#waiting.get(job)
+      this.#waiting.delete(job)
+      done?.(Array.isArray(result) ? ok(result) : err(storageError(result) as StorageError))
+    }
+  }
+}
+
+function descriptionOf(label: Uint8Array, [smallest, largest, packed]: readonly Uint8Array[]): Description {
+  const [bytes, checksum, oldestTs, newestTs, ...parts] = new BigUint64Array(packed!.buffer)
+  return {
+    label: toHex(label), bytes: Number(bytes), checksum: Number(checksum), smallest: toHex(smallest!), largest: toHex(largest!),
+    oldestTs: String(oldestTs), newestTs: String(newestTs), parts: parts.map(Number),
+  }
+}
+
+function fileOf(stem: string, { label, bytes, checksum, smallest, largest, oldestTs, newestTs, parts }: Description): DiskFile {
+  const fromHex = (text: string): Uint8Array => Uint8Array.from(Buffer.from(text, 'hex'))
+  return {
+    stem, label: fromHex(label), bytes, checksum, smallest: fromHex(smallest), largest: fromHex(largest),
+    oldestTs: BigInt(oldestTs) as Ts, newestTs: BigInt(newestTs) as Ts,
+    parts: parts.flatMap((length, kind) => Array.from({ length }, (_, number) => ({ kind, path: `${stem}-${kind}-${number}` }))),
+  }
+}
+
+/** Also syncs the folder, which holds the names of the parts, and the folder's own name. */
+async function writeDurably(path: string, text: string): Promise<void> {
+  for (const target of [path, dirname(path), dirname(dirname(path))]) {
+    const file = await open(target, target === path ? 'wx' : 'r')
+    try {
+      if (target === path) await file.writeFile(text)
+      await file.sync()
+    } finally {
+      await file.close()
+    }
+  }
+}
+
+/** In order, so that a description goes before its parts. */
+function removeAll(paths: readonly string[]): void {
+  paths.reduce((before, path) => before.then(() => rm(path, { force: true })), Promise.resolve())
+    .catch((error: unknown) => { ignore(error, 'the next start finds the file again') })
+}
