@@ -1,6 +1,7 @@
 /** The server side of HTTP/2, on the addon's libnghttp2 (native/http2). */
 import type { Socket } from 'node:net'
 import { addon } from '../../engine/native.js'
+import { descriptorOf, detachDescriptor } from '../../transport/sockets/descriptor.js'
 import { Http2Stream, unpackFields } from './http2-stream.js'
 import type { Fields } from './http2-stream.js'
 
@@ -49,8 +50,6 @@ function onEvents(start: number, end: number, buffer: Buffer | undefined): void 
 /** Runs `run` when everything that was read in this iteration has been delivered. @returns false: nothing is being delivered now */
 export const afterDelivery = (run: () => void): boolean => isDelivering && due.push(run) > 0
 
-interface TcpSocket { _handle: { readonly fd: number; close(): void } | null }
-
 /** The addon reads and writes a plaintext socket itself. Under TLS, the bytes pass through the socket object. */
 export class Http2Connection {
   readonly #socket: Socket
@@ -65,8 +64,8 @@ export class Http2Connection {
     isStarted = true
     this.#socket = socket
     this.#listener = listener
-    const handle = 'encrypted' in socket ? null : (socket as unknown as TcpSocket)._handle
-    const direct = handle === null || handle.fd < 0 ? 0 : addon.http2Open(handle.fd, windowBytes, streamsMax)
+    const fd = descriptorOf(socket)
+    const direct = fd < 0 ? 0 : addon.http2Open(fd, windowBytes, streamsMax)
     this.#id = direct === 0 ? addon.http2Open(-1, windowBytes, streamsMax) : direct
     connections.set(this.#id, this)
     const close = (): void => { this.close() }
@@ -78,8 +77,7 @@ export class Http2Connection {
     }
     receive(socket.setNoDelay(true).read() as Buffer | null)
     // The addon has its own descriptor now. The socket object stays open, because it holds the listener's connection slot.
-    ;(socket as unknown as TcpSocket)._handle = null
-    handle?.close()
+    detachDescriptor(socket)
   }
 
   get bytesRead(): number { return addon.http2BytesRead(this.#id) }

@@ -1,15 +1,10 @@
 /** Writes to a plaintext socket without Node's stream layers, which cost as much as the system call. */
 import { Buffer } from 'node:buffer'
 import { writeSync } from 'node:fs'
-import type { Socket } from 'node:net'
 import { transportLimits } from '../limits.js'
 import { headerBytesMax, putMessageToServer } from './ws-message.js'
 
 const scratch = Buffer.alloc(headerBytesMax + transportLimits.pieceBytesMax)
-
-/** Negative: the socket is encrypted or closed, or the platform has no descriptors for sockets. Valid until the socket is used again. */
-export const descriptorOf = (socket: Socket): number =>
-  'encrypted' in socket ? -1 : (socket as { _handle?: { fd?: number } | null })._handle?.fd ?? -1
 
 /**
  * Writes one message directly to a socket.
