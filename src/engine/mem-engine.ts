@@ -52,7 +52,7 @@ function expiryMs(key: Uint8Array, value: Uint8Array): number | undefined {
 interface Submit {
   readonly ordinal: number
   readonly onDone: () => void
-  /** undefined once applied */
+  /** The batch's bytes; undefined once it is applied. */
   batch: Uint8Array | undefined
 }
 
@@ -282,7 +282,7 @@ export class MemEngine implements Engine {
     return copyBytes(tree.bytesBefore(chosen, false) > from ? chosen : ends[1]!)
   }
 
-  /** Exact, because it scans the whole range once any row with a TTL has been written. */
+  /** Returns an exact count, because it scans the whole range once any row with a TTL has been written. */
   estimateExpired(start: Uint8Array, end: Uint8Array, sinceMs: number, untilMs: number): ExpiryEstimate {
     this.#assertOpen()
     const sum = { rows: 0, bytes: 0, deletions: 0, expiredRows: 0, expiredBytes: 0, freshBytes: 0 }

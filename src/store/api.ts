@@ -131,7 +131,7 @@ export interface RegionStore {
 
 export interface RowDeletes {
   readonly context: RequestContext
-  /** Inside the region of the context. */
+  /** The pinned range, which lies inside the region of the context. */
   readonly range: KeyRange
   readonly kind: 'raw' | 'txn'
   readonly options?: WriteOptions
@@ -251,7 +251,7 @@ export interface PinRequest {
   readonly range?: { readonly start: Uint8Array; readonly end: Uint8Array }
   /** GC keeps the versions that a read at this timestamp needs while the pin is held. Omit it for unversioned rows. */
   readonly readTs?: Ts
-  /** At most `storeLimits.pinMsMax`. Default: the request's remaining time. */
+  /** The pin's duration: at most `storeLimits.pinMsMax`. Default: the request's remaining time. */
   readonly forMs?: number
 }
 
@@ -263,11 +263,11 @@ export interface Pin extends EngineReader {
   readonly region: Region
   /** The pin includes all entries of the region up to this index, and possibly later ones. */
   readonly visibleIndex: LogIndex
-  /** For reading on another thread. Check `RegionView.ended` after such a read. */
+  /** The snapshot for reading on another thread. Check `RegionView.ended` after such a read. */
   readonly shared?: SharedSnapshot | undefined
   /** Restarts the pin's timeout. */
   renew(forMs?: number): void
-  /** Idempotent. */
+  /** Releases the pin. Idempotent. */
   release(): void
 }
 
@@ -441,7 +441,7 @@ export interface StoreApi extends RegionStore {
   splitRegion(context: RequestContext, keys: readonly Uint8Array[], done: (result: Result<readonly Region[], ServerError>) => void): void
   transferLeader(context: RequestContext, to: StoreId, done: (error: ServerError | undefined) => void): void
   readonly checks: StoreChecks
-  /** Unsafe recovery. */
+  /** The handlers of unsafe recovery. */
   readonly unsafeRecovery: { readonly survey: RpcHandler<'SurveyReplicas'>; readonly carryOut: RpcHandler<'Salvage'> }
   peers(regionId: RegionId | 0): readonly PeerInfo[]
   /** The region of the local replica that contains the greatest key below this one. The empty key means the end of the key space. */

@@ -97,7 +97,7 @@ export const storeLimits = {
   parkedMsMax: 10_000,
   /** Per replica, the number of senders outside the known membership whose stores are remembered, for responses. */
   nonMembersMax: 16,
-  /** Uninitialized replicas, which a Raft message created and which have no region yet. */
+  /** The limit of uninitialized replicas, which a Raft message created and which have no region yet. */
   uninitializedMax: 4_096,
   /** The timeout of a request that specifies none. */
   requestTimeoutMs: 10_000,

@@ -29,7 +29,7 @@ export interface MergePorts {
 type Begun = (mistake: string | undefined) => void
 
 interface Frozen {
-  /** Of the attempt's PrepareMerge. */
+  /** The log index of the attempt's PrepareMerge. */
   readonly index: LogIndex
   readonly sinceMs: number
   /** The term in which a local leader proposed the next step (commit or rollback); 0 if none is pending. */
