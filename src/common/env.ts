@@ -36,6 +36,8 @@ export interface Clock {
   wallMs(): number
   /** The CPU time of this thread in fractional milliseconds. Absent if it cannot be measured. */
   readonly cpuMs?: (() => number) | undefined
+  /** The total time in which this node's event loop could not have done more work. Absent if it is not measured. */
+  readonly busyMs?: (() => number) | undefined
 }
 
 export interface Timer {

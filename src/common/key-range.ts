@@ -8,6 +8,8 @@ export interface KeyRange {
   readonly single: boolean
   /** For the range of a list of keys: the largest, for error messages. `end` is just after it and is not a valid key. */
   readonly last?: Uint8Array
+  /** For the range of a list of keys: returns those keys, which load statistics sample. They may be borrowed. */
+  readonly keys?: () => readonly Uint8Array[]
   /** The range is the whole region, whatever its bounds are. */
   readonly isWhole?: true
 }
@@ -23,6 +25,9 @@ export function afterKey(key: Uint8Array): Uint8Array {
   return next
 }
 
+export const rangeBetween = (smallest: Uint8Array, largest: Uint8Array, keys: () => readonly Uint8Array[]): KeyRange =>
+  ({ start: smallest, end: afterKey(largest), single: false, last: largest, keys })
+
 /** The range from the smallest key to just after the largest. */
 export function rangeOfKeys(keys: readonly Uint8Array[]): KeyRange {
   let smallest = keys[0] ?? emptyBytes
@@ -31,11 +36,11 @@ export function rangeOfKeys(keys: readonly Uint8Array[]): KeyRange {
     if (compareBytes(key, smallest) < 0) smallest = key
     else if (compareBytes(key, largest) > 0) largest = key
   }
-  return smallest === largest ? singleKey(smallest) : { start: smallest, end: afterKey(largest), single: false, last: largest }
+  return smallest === largest ? singleKey(smallest) : rangeBetween(smallest, largest, () => keys)
 }
 
 /** Like rangeOfKeys, for packed keys. */
 export function rangeOfPackedKeys(keys: PackedKeys): KeyRange {
   const { smallest, largest } = keys.ends()
-  return smallest === largest ? singleKey(smallest) : { start: smallest, end: afterKey(largest), single: false, last: largest }
+  return smallest === largest ? singleKey(smallest) : rangeBetween(smallest, largest, () => keys.unpack())
 }

@@ -123,6 +123,7 @@ export class Leadership {
     this.merger = new RegionMerger({
       env, config, tree, labels: this.labels, operators: this.operators, takeId: () => this.#takeId(),
       requestsOf: region => this.coordinator.cluster.heat.requestsOf(region) + this.flows.followerReadsOf(region),
+      busyPercentOf: region => this.coordinator.cluster.heat.busyPercentOf(region),
       isOverdue: store => liveness.isOverdue(store, this.#nowMs), nodeOf: store => state().nodes.of(store),
       bounds: () => ({ ...liveness.splitSizes(), rules: this.placement.rules }),
       isPossible: () => hasFeature(state().features, 'jointMembers') && hasFeature(state().features, 'merge'),

@@ -19,6 +19,7 @@ import { Flushes } from './apply/flushes.js'
 import { LeaderChoice } from './peer/leader-choice.js'
 import { Neighbours } from './peer/neighbours.js'
 import type { Peer } from './peer/peer.js'
+import { BusyWatch } from './health/busy-watch.js'
 import { LatencyWatch } from './health/latency-watch.js'
 import { Observers } from './observers.js'
 import { Pins } from './read/pins.js'
@@ -118,6 +119,7 @@ export class StoreShared {
   /** Regions whose old entries were cached for a leader transfer to this store; see LogWarming. */
   readonly warmedLogs = new Set<RegionId>()
   readonly traffic: TrafficMeter
+  readonly busy = new BusyWatch()
   readonly syncLatency: LatencyWatch
   readonly applyLatency: LatencyWatch
   readonly snapshotTimes = new Histogram()

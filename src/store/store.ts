@@ -110,7 +110,7 @@ class Store implements StoreApi {
     const changed = (peer: Peer): void => { this.#heartbeats.changed(peer) }
     this.#lifecycle = new Lifecycle(shared, this.#context, this.#turn, changed)
     this.#merges = new Merges({ shared, turn: this.#turn, lifecycle: this.#lifecycle, handOver: this.#handOver, changed })
-    const tools = { turn: this.#turn, splits: this.#splits, handOver: this.#handOver, merges: this.#merges, changed }
+    const tools = { turn: this.#turn, splits: this.#splits, loads: this.#loads, handOver: this.#handOver, merges: this.#merges, changed }
     const operators = new Operators(shared, tools)
     this.#heartbeats = new RegionHeartbeats(shared, {
       snapshotBytesTo: (peer, to) => this.#sender.bytesSentTo(peer, to.peerId), onOperator: operator => { operators.carryOut(operator) },
@@ -320,7 +320,7 @@ class Store implements StoreApi {
     const refusal = this.#refusal(peer, records, options.mayUseReserve === true, context.extras?.priority === 'low' ? 0.5 : 1)
     if (refusal !== undefined) return done(err(refusal))
     this.#shared.counters.writes++
-    this.#loads.count(peer, range.start, records.length)
+    this.#loads.count(peer, range, records.length)
     context.trace?.continueAs(Stage.propose)
     const write: QueuedWrite = { records, bytes: records.length, version: peer.region!.epoch.version, done, options, trace: context.trace }
     this.#shared.ledger.begin(write)

@@ -158,7 +158,14 @@ export type Operator =
     readonly peers: readonly PeerRef[]
     readonly isForced?: boolean
   }
-  | { readonly kind: 'splitRegion'; readonly regionId: RegionId; readonly epoch: Epoch; readonly keys: readonly Uint8Array[] }
+  | {
+    readonly kind: 'splitRegion'
+    readonly regionId: RegionId
+    readonly epoch: Epoch
+    readonly keys: readonly Uint8Array[]
+    /** Instead of keys: the leader chooses keys that divide the region's requests in these proportions, if there are any. */
+    readonly loadShares?: readonly number[]
+  }
   /** Merges the region into `target`, an adjacent region with replicas on the same stores. */
   | { readonly kind: 'mergeRegion'; readonly regionId: RegionId; readonly epoch: Epoch; readonly target: RegionId }
 

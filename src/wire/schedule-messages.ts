@@ -18,7 +18,16 @@ export interface StoreLoad extends Flow {
   readonly syncMs: number
   readonly applyMs: number
   readonly isStopping: boolean
+  /** How much of the last seconds the event loop was busy, from 1 to 100. Absent if the store does not measure it. */
+  readonly busyPercent?: number | undefined
 }
+
+/** From this `busyPercent`, PD moves load to stores that have less. */
+export const busyPercentMin = 80
+/** The most parts of one split by load. */
+export const loadSharesMax = 64
+/** A leader splits a region by load within this time, or not at all. */
+export const loadSplitSecondsMax = 9
 
 export const busiestMax = 64
 /** Below these latencies a store never counts as slow, however fast the others are. At or above them it reports every second. */

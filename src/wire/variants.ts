@@ -67,13 +67,13 @@ export function restoreServerError(flat: FlatServerError): ServerError {
 }
 
 const noOperator: Omit<FlatOperator, 'kind' | 'regionId'> =
-  { epoch: undefined, peer: undefined, keys: undefined, isForced: false, peers: [], target: undefined }
+  { epoch: undefined, peer: undefined, keys: undefined, isForced: false, peers: [], target: undefined, loadShares: undefined }
 
 export function flattenOperator(operator: ReceivedOperator): FlatOperator {
   if (operator.kind === 'other') return { ...noOperator, ...operator }
   const { kind, regionId, epoch } = operator
   const flat = { ...noOperator, kind, regionId, epoch }
-  if (operator.kind === 'splitRegion') return { ...flat, keys: operator.keys }
+  if (operator.kind === 'splitRegion') return { ...flat, keys: operator.keys, loadShares: operator.loadShares }
   if (operator.kind === 'mergeRegion') return { ...flat, target: operator.target }
   const isForced = operator.isForced === true
   return operator.kind === 'changePeers' ? { ...flat, isForced, peers: operator.peers } : { ...flat, isForced, peer: operator.peer }
@@ -84,7 +84,8 @@ export function restoreOperator(flat: FlatOperator): ReceivedOperator {
   const regionId = (flat.regionId ?? 0) as RegionId
   if (kind === 'other') return { kind, regionId }
   if (epoch === undefined) throw new BodyDamage('operator.epoch')
-  if (kind === 'splitRegion') return { kind, regionId, epoch, keys: flat.keys ?? [] }
+  const { loadShares } = flat
+  if (kind === 'splitRegion') return { kind, regionId, epoch, keys: flat.keys ?? [], ...(loadShares && { loadShares }) }
   if (kind === 'mergeRegion') return { kind, regionId, epoch, target: (flat.target ?? 0) as RegionId }
   const force = flat.isForced && { isForced: true }
   if (kind === 'changePeers') return { kind, regionId, epoch, peers: flat.peers, ...force }

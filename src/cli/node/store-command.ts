@@ -3,6 +3,7 @@ import type { LiveConfig } from '../../server/config/live.js'
 import type { ConfigValues } from '../../server/config/load.js'
 import { storeSchema, storeSettings } from '../../server/config/store-schema.js'
 import { tlsSettings } from '../../server/config/security-fields.js'
+import { measureBusyTime } from '../../server/process/busy-clock.js'
 import { yieldOnSharedCores } from '../../server/process/shared-cores.js'
 import {
   collectWhileBusy, collectYoungGarbageInline, growHeapAs, optimizeEarly, shrinkHeapWhenIdle,
@@ -60,6 +61,7 @@ async function run(values: ConfigValues, config: LiveConfig, options: NodeOption
   collectYoungGarbageInline()
   optimizeEarly()
   yieldOnSharedCores()
+  measureBusyTime()
   return await runNode({
     log, config, stopWithStdin: options.stopWithStdin === true,
     create: onFatal => new StoreNode({

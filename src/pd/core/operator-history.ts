@@ -8,6 +8,7 @@ export const historyMax = 4_096
 export interface OperatorNote extends Omit<OperatorRecord, 'startedMsAgo' | 'tookMs'> { readonly startedAtMs: number }
 
 function stepText(step: Operator): string {
+  if (step.kind === 'splitRegion' && step.loadShares !== undefined) return `split by load into ${step.loadShares.length} parts`
   if (step.kind === 'splitRegion') return `split at ${step.keys.length} keys`
   if (step.kind === 'mergeRegion') return `merge into region ${step.target}`
   if (step.kind === 'changePeers') return step.peers.map(({ storeId, role }) => `${role} on store ${storeId}`).join(' and ')

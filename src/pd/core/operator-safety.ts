@@ -31,7 +31,9 @@ const noPeer = (peer: PeerRef, views: readonly PeerView[], region = 'the region'
 export function operatorRefusal(
   asked: Operator, region: RegionRecord, stores: Stores, config: ReplicaConfig, idBound: number, isForced: boolean,
 ): ServerError | undefined {
-  if (asked.kind === 'splitRegion') return splitRefusal(asked.keys, region)
+  if (asked.kind === 'splitRegion') {
+    return asked.keys.length === 0 && asked.loadShares !== undefined ? undefined : splitRefusal(asked.keys, region)
+  }
   // A merge involves two regions; merge-checker.ts validates it.
   if (asked.kind === 'mergeRegion') return undefined
   const views = region.peers().map(peer => peerViewOf(peer, region, stores, config, false))

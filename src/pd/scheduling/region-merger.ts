@@ -25,6 +25,8 @@ export interface MergerPort {
   readonly bounds: () => MergeBounds
   /** Requests per second; 0 unless the region is among the busiest of its store. */
   readonly requestsOf: (region: RegionRecord) => number
+  /** How much of its leader's event loop the region takes; 0 if that is negligible. On a slow store, few requests can take much. */
+  readonly busyPercentOf: (region: RegionRecord) => number
   /** True if the store has missed a heartbeat. */
   readonly isOverdue: (store: StoreId) => boolean
   readonly nodeOf: NodeOf
@@ -116,7 +118,8 @@ export class RegionMerger {
     if (!isSmall(source, config, this.#port.bounds())) return 'it is too large to merge, or has not reported yet'
     if (nowMs - this.#begunAtMs < config.splitMergeIntervalMs) return 'the PD leader was elected less than split-merge-interval ago'
     if (this.#splitAtMs.has(source.regionId)) return 'it was split less than split-merge-interval ago'
-    if (this.#port.requestsOf(source) > requestsMax) return `it serves more than ${requestsMax} requests a second`
+    const load = this.#loadRefusal(source)
+    if (load !== undefined) return load
     if (operators.of(source.regionId) !== undefined) return 'another operator is under way'
     const target = targetFor(source, this.#neighbours(source, new Set()), config, this.#port.bounds())
     return this.#silence(source) ?? (typeof target === 'string' ? target : `it will merge into region ${target.regionId}`)
@@ -198,10 +201,16 @@ export class RegionMerger {
     }
   }
 
+  #loadRefusal(region: RegionRecord): string | undefined {
+    if (this.#port.requestsOf(region) > requestsMax) return `it serves more than ${requestsMax} requests a second`
+    const percent = Math.round(this.#port.busyPercentOf(region))
+    return percent === 0 ? undefined : `its requests take ${percent}% of its leader's time`
+  }
+
   #isFree(region: RegionRecord, merging: ReadonlySet<RegionId>): boolean {
     const { regionId } = region
     if (this.#port.labels.mergeRefusal(region) !== undefined) return false
-    if (this.#port.requestsOf(region) > requestsMax || this.#silence(region) !== undefined) return false
+    if ((this.#loadRefusal(region) ?? this.#silence(region)) !== undefined) return false
     return !merging.has(regionId) && !this.#splitAtMs.has(regionId) && this.#port.operators.of(regionId) === undefined
   }
 

@@ -262,7 +262,7 @@ const splitFields: readonly Field[] = [
   },
   {
     key: 'split.qps-threshold', kind: 'integer', default: initial.splitRequestsMin, min: 1, max: 100_000_000,
-    doc: 'Requests per second at which a region is split by load, at a key that divides the requests evenly.',
+    doc: 'Requests per second at which a region is halved by load. The maximum also stops the splits that relieve a busy store.',
   },
   {
     key: 'split.detect-times', kind: 'integer', default: initial.splitDetectSeconds, min: 1, max: 3_600,

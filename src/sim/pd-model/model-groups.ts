@@ -30,6 +30,8 @@ export class ModelGroups {
   /** The smallest number of live voters after any membership change. */
   leastVoters = Infinity
   snapshotBytesPerSecond = 100 << 20
+  /** Receives the operators that split a region by load. */
+  onLoadSplit: (region: ModelRegion, shares: readonly number[]) => void = () => {}
   readonly #time: Scheduler
   readonly #takeId: () => number
   readonly #onSplit: (regions: readonly ModelRegion[], isAutomatic: boolean) => void
@@ -119,7 +121,9 @@ export class ModelGroups {
       case 'changePeers': return this.#setMembers(region, withRoles(step.peers))
       case 'removePeer': return this.#setMembers(region, region.peers.filter(peer => peer.peerId !== step.peer.peerId))
       case 'mergeRegion': return this.#merge(region, this.regions.get(step.target))
-      case 'splitRegion': for (const key of step.keys) this.split(region, numberOf(key))
+      case 'splitRegion':
+        if (step.loadShares !== undefined) this.onLoadSplit(region, step.loadShares)
+        for (const key of step.keys) this.split(region, numberOf(key))
     }
   }
 

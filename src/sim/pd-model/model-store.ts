@@ -20,6 +20,8 @@ export class ModelStore {
   bytes = 0
   syncMs = 1
   isStopping = false
+  /** Set by ModelLoad. */
+  busyPercent: number | undefined
   /** The store runs, but its messages do not reach PD. */
   isMute = false
   diedAtMs: number | undefined
@@ -54,7 +56,7 @@ export class ModelStore {
 
   /** @param noise  returns a random factor for each load figure */
   stats(noise: () => number): StoreStats {
-    const { storeId, capacityBytes, bytes, syncMs, isStopping } = this
+    const { storeId, capacityBytes, bytes, syncMs, isStopping, busyPercent } = this
     const flows: RegionFlow[] = []
     for (const region of this.led) {
       if (region.reads + region.writes === 0) continue
@@ -68,7 +70,9 @@ export class ModelStore {
       leaderCount: this.led.size, isBusy: false, snapshotsReceiving: 0, snapshotsSending: 0, isDiskFull: bytes >= capacityBytes,
       reserveBytes: 0, wallMs: 0, regionHeartbeatMs: reportMs, regionSplitBytes: regionBytes, regionSplitKeys: 0, resolvedTs: tsZero,
       heldBy: undefined,
-      load: { reads: sum('reads'), writes: sum('writes'), writtenBytes: sum('writtenBytes'), busiest, syncMs, applyMs: 0, isStopping },
+      load: {
+        reads: sum('reads'), writes: sum('writes'), writtenBytes: sum('writtenBytes'), busiest, syncMs, applyMs: 0, isStopping, busyPercent,
+      },
     }
   }
 }

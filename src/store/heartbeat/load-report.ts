@@ -1,20 +1,28 @@
 import { busiestMax, slowMsMin } from '../../wire/schedule-messages.js'
 import type { RegionFlow, StoreLoad } from '../../wire/schedule-messages.js'
+import type { BusyWatch } from '../health/busy-watch.js'
+import type { LatencyWatch } from '../health/latency-watch.js'
 import type { StoreShared } from '../shared.js'
 
-/** Call it once a second. @returns whether the disk is so slow that PD should be informed before the next heartbeat */
-export function lookAtLatency({ syncLatency, applyLatency, applier }: StoreShared): boolean {
+/** On a busy store, a latency below this may be the event loop's and not the disk's, so it counts as unmeasured. */
+const busyLatencyMsMin = 2_000
+
+const diskMsOf = ({ ms }: LatencyWatch, { wasBusy }: BusyWatch): number => wasBusy && ms < busyLatencyMsMin ? 0 : ms
+
+/** Call it once a second. @returns whether the store is so busy, or its disk so slow, that PD should be informed at once */
+export function lookAtLatency({ syncLatency, applyLatency, applier, busy, env }: StoreShared): boolean {
+  const isNewlyBusy = busy.endSecond(env.clock)
   syncLatency.endSecond()
   applyLatency.endSecond()
   if (!applier.isDrained && !applyLatency.isMeasuring) {
     applyLatency.begin()
     applier.whenVisible(() => { applyLatency.end() })
   }
-  return syncLatency.ms >= slowMsMin.syncMs || applyLatency.ms >= slowMsMin.applyMs
+  return isNewlyBusy || diskMsOf(syncLatency, busy) >= slowMsMin.syncMs || diskMsOf(applyLatency, busy) >= slowMsMin.applyMs
 }
 
 /** The store's load and its busiest regions, for PD's schedulers. */
-export function storeLoad({ asked, syncLatency, applyLatency, isStopping }: StoreShared): StoreLoad {
+export function storeLoad({ asked, busy, syncLatency, applyLatency, isStopping }: StoreShared): StoreLoad {
   const flows: RegionFlow[] = []
   for (const { regionId, load, isLeader } of asked) if (isLeader && load !== undefined) flows.push({ regionId, ...load.flow })
   const sum = (of: (flow: RegionFlow) => number): number => flows.reduce((total, flow) => total + of(flow), 0)
@@ -23,5 +31,6 @@ export function storeLoad({ asked, syncLatency, applyLatency, isStopping }: Stor
   const shareOf = (flow: RegionFlow): number =>
     Math.max((flow.reads + flow.writes) / Math.max(1, reads + writes), flow.writtenBytes / Math.max(1, writtenBytes))
   const busiest = flows.filter(flow => shareOf(flow) > 0).sort((left, right) => shareOf(right) - shareOf(left)).slice(0, busiestMax)
-  return { reads, writes, writtenBytes, busiest, syncMs: syncLatency.ms, applyMs: applyLatency.ms, isStopping }
+  const [syncMs, applyMs] = [diskMsOf(syncLatency, busy), diskMsOf(applyLatency, busy)]
+  return { reads, writes, writtenBytes, busiest, syncMs, applyMs, isStopping, busyPercent: busy.percent }
 }

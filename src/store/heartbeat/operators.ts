@@ -8,12 +8,14 @@ import { changesVoters, validateMembers, validateOperator } from './operator-gua
 import type { Merges } from '../merge/merges.js'
 import type { Peer } from '../peer/peer.js'
 import type { StoreShared } from '../shared.js'
+import type { LoadSplits } from '../split/load-splits.js'
 import type { Splits } from '../split/splits.js'
 import type { Turn } from '../turn.js'
 
 export interface OperatorTools {
   readonly turn: Turn
   readonly splits: Splits
+  readonly loads: LoadSplits
   readonly handOver: HandOver
   readonly merges: Merges
   /** Schedules a region heartbeat to PD. */
@@ -89,7 +91,9 @@ export class Operators {
         return
       case 'mergeRegion':
         return this.#tools.merges.begin(peer, operator.target, mistake => { if (mistake !== undefined) this.#refused(operator, mistake) })
-      case 'splitRegion': return this.#tools.splits.splitSeen(peer, region, operator.keys, () => {})
+      case 'splitRegion':
+        if (operator.loadShares !== undefined) return this.#tools.loads.divide(peer, region, operator.loadShares)
+        return this.#tools.splits.splitSeen(peer, region, operator.keys, () => {})
     }
   }
 

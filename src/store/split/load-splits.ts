@@ -1,6 +1,9 @@
 import type { KeyRange } from '../../common/key-range.js'
 import { regionContains } from '../../common/region.js'
+import type { Region } from '../../common/region.js'
+import { busyPercentMin } from '../../wire/schedule-messages.js'
 import type { Peer } from '../peer/peer.js'
+import { LoadDivider } from './load-divider.js'
 import { RegionLoad } from './region-load.js'
 import { dataFamilies } from './region-size.js'
 import type { StoreShared } from '../shared.js'
@@ -8,11 +11,18 @@ import type { Splits } from './splits.js'
 
 /** The writes per second that count as a stream: to one region, or to all regions of a store. */
 const streamWritesMin = { region: 20, store: 200 }
+/** The largest `split.qps-threshold`. It turns all splitting by load off. */
+const neverRequests = 100_000_000
+/** A busy store waits this many times as long before it halves a region, because that would void the split that PD is planning. */
+const busyPatience = 3
+/** The most regions that are sampled for PD at a time. */
+const dividersMax = 64
 
 /** Tracks the load of leaders and splits hot regions, so that other stores can lead a part of them. */
 export class LoadSplits {
   readonly #shared: StoreShared
   readonly #splits: Splits
+  readonly #dividers = new Map<Peer, { readonly region: Region; readonly divider: LoadDivider }>()
   /** Writes to the store in the current second. */
   #writes = 0
   #regionWritesMin = streamWritesMin.region
@@ -23,15 +33,16 @@ export class LoadSplits {
   }
 
   // hot path: bench get, bench put
-  /** Counts a request that this leader serves. @param key  borrowed @param writtenBytes  0 for a read */
-  count(peer: Peer, key: Uint8Array, writtenBytes = 0): void {
+  /** Counts a request that this leader serves. @param range  borrowed @param writtenBytes  0 for a read */
+  count(peer: Peer, range: KeyRange, writtenBytes = 0): void {
     let { load } = peer
     if (load === undefined) {
       peer.load = load = new RegionLoad()
       this.#shared.asked.add(peer)
     }
     const wasStreaming = load.isStreaming(this.#regionWritesMin)
-    load.count(key, this.#shared.env.random, writtenBytes)
+    load.count(range.start, this.#shared.env.random, writtenBytes)
+    if (this.#dividers.size > 0) this.#dividers.get(peer)?.divider.count(range)
     // Reads are metered where their bytes are known (RegionView.countRead).
     if (writtenBytes === 0) return
     this.#shared.traffic.write(peer.regionId, writtenBytes)
@@ -42,7 +53,15 @@ export class LoadSplits {
   }
 
   /** A read of a whole region is the store's own work, or a follower's request for a read index: the follower counts those reads. */
-  countRead(peer: Peer, range: KeyRange): void { if (range.isWhole !== true) this.count(peer, range.start) }
+  countRead(peer: Peer, range: KeyRange): void { if (range.isWhole !== true) this.count(peer, range) }
+
+  /** Starts to sample the region's requests, and then splits it in these proportions if its load allows that. */
+  divide(peer: Peer, region: Region, shares: readonly number[]): void {
+    const { config, env } = this.#shared
+    if (config.splitRequestsMin >= neverRequests || this.#dividers.has(peer) || this.#dividers.size >= dividersMax) return
+    const boundaryOf = (sampled: Uint8Array): Uint8Array | undefined => this.#boundaryIn(region, sampled)
+    this.#dividers.set(peer, { region, divider: new LoadDivider(shares, env.random, boundaryOf) })
+  }
 
   /** Updates the load statistics and splits hot regions. Call it once a second. */
   run(): void {
@@ -50,16 +69,38 @@ export class LoadSplits {
     const nowMs = this.#shared.env.clock.monotonicMs()
     this.#regionWritesMin = this.#writes >= streamWritesMin.store ? 1 : streamWritesMin.region
     this.#writes = 0
+    this.#runDividers()
+    const detectSeconds = splitDetectSeconds * ((this.#shared.busy.percent ?? 0) >= busyPercentMin ? busyPatience : 1)
     for (const peer of this.#shared.asked) {
       peer.load?.average(nowMs, peer.region?.epoch.version ?? 0)
-      const key = peer.load?.endSecond(splitRequestsMin, splitDetectSeconds)
+      const key = peer.load?.endSecond(splitRequestsMin, detectSeconds)
       this.#paceCommits(peer)
-      if (key !== undefined) this.#cut(peer, key)
+      if (key !== undefined && !this.#dividers.has(peer)) this.#cut(peer, key)
       if (peer.load?.isIdle !== false || !peer.isLeader || peer.isRemoved) {
         peer.load = undefined
         this.#shared.asked.delete(peer)
       }
     }
+  }
+
+  #runDividers(): void {
+    for (const [peer, { region, divider }] of this.#dividers) {
+      const isCurrent = peer.isLeader && !peer.isRemoved && peer.region === region
+      const keys = isCurrent ? divider.endSecond() : []
+      if (keys === undefined) continue
+      this.#dividers.delete(peer)
+      if (isCurrent) this.#shared.env.log('info', 'region.load-sampled', { region: region.regionId, parts: keys.length + 1 })
+      // PD places these parts itself, so the split is not reported as automatic.
+      const context = { regionId: region.regionId, epoch: region.epoch, peerId: peer.peerId, timeoutMs: 0 }
+      if (keys.length > 0) this.#splits.split(context, keys, () => {})
+    }
+  }
+
+  /** A sampled key may not be a valid boundary, because a scan can start anywhere. */
+  #boundaryIn(region: Region, sampled: Uint8Array): Uint8Array | undefined {
+    const { boundaryOf = asked => asked } = this.#shared.deps
+    const key = boundaryOf(sampled)
+    return key !== undefined && regionContains(region, key) ? key : undefined
   }
 
   /** In a stream the next append carries the commit index, which halves the messages of an entry. */
@@ -69,10 +110,8 @@ export class LoadSplits {
 
   #cut(peer: Peer, sampled: Uint8Array): void {
     const { region } = peer
-    // A sampled key may not be a valid boundary, because a scan can start anywhere.
-    const { boundaryOf = asked => asked } = this.#shared.deps
-    const key = boundaryOf(sampled)
-    if (key === undefined || region === undefined || !peer.isLeader || !regionContains(region, key)) return
+    const key = region && this.#boundaryIn(region, sampled)
+    if (key === undefined || region === undefined || !peer.isLeader) return
     const perSecond = peer.load?.perSecond
     // Reads of absent keys would otherwise create empty regions without end.
     this.#ifAnyRow(region.startKey, key, () => {

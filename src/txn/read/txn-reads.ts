@@ -1,7 +1,7 @@
 import { compareBytes, emptyBytes } from '../../common/bytes.js'
 import type { ServerError } from '../../common/errors.js'
 import type { KeyError } from '../../common/key-error.js'
-import { rangeOfKeys, singleKey, wholeRegion } from '../../common/key-range.js'
+import { rangeBetween, singleKey, wholeRegion } from '../../common/key-range.js'
 import type { KeyRange } from '../../common/key-range.js'
 import { limits } from '../../common/limits.js'
 import { encodeBytes } from '../../common/memcomparable.js'
@@ -234,7 +234,8 @@ function engineRangeOf(keys: readonly Uint8Array[]): KeyRange {
     if (compareBytes(key, smallest) < 0) smallest = key
     else if (compareBytes(key, largest) > 0) largest = key
   }
-  return smallest === largest ? singleKey(encodeBytes(smallest)) : rangeOfKeys([encodeBytes(smallest), encodeBytes(largest)])
+  if (smallest === largest) return singleKey(encodeBytes(smallest))
+  return rangeBetween(encodeBytes(smallest), encodeBytes(largest), () => keys.map(key => encodeBytes(key)))
 }
 
 /** @param end  the request's end, clipped to the region */

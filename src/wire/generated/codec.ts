@@ -995,7 +995,9 @@ export function writeStoreLoad(w: FrameWriter, v: StoreLoad): number {
   }
   w.setF64(t + 28, v.syncMs)
   w.setF64(t + 36, v.applyMs)
-  w.setU8(t + 48, v.isStopping ? 1 : 0)
+  w.setU8(t + 52, v.isStopping ? 1 : 0)
+  if (v.busyPercent === undefined) w.absent(t, 18)
+  else w.setU32(t + 48, v.busyPercent)
   return t
 }
 
@@ -1009,6 +1011,7 @@ export function readStoreLoad(r: BodyReader, t: number): StoreLoad {
     syncMs: r.fieldF64(t, vt, 12),
     applyMs: r.fieldF64(t, vt, 14),
     isStopping: r.fieldU8(t, vt, 16) !== 0,
+    busyPercent: r.fieldU32OrNone(t, vt, 18),
   }
 }
 
@@ -1176,12 +1179,13 @@ export interface FlatOperator {
   readonly isForced: boolean
   readonly peers: readonly PeerRef[]
   readonly target: number | undefined
+  readonly loadShares: readonly number[] | undefined
 }
 
 export function writeOperator(w: FrameWriter, union: ReceivedOperator): number {
   const v: FlatOperator = flattenOperator(union)
   const t = w.table(layouts.operatorLayout)
-  w.setU8(t + 68, layouts.operatorKindNumbers[v.kind])
+  w.setU8(t + 72, layouts.operatorKindNumbers[v.kind])
   if (v.regionId === undefined) w.absent(t, 6)
   else w.setU64(t + 4, v.regionId)
   if (v.epoch === undefined) w.absent(t, 8)
@@ -1190,13 +1194,15 @@ export function writeOperator(w: FrameWriter, union: ReceivedOperator): number {
   else writePeerRef(w, t + 28, v.peer)
   if (v.keys === undefined) w.absent(t, 12)
   else blocks.writeKeys(w, t + 60, v.keys)
-  w.setU8(t + 69, v.isForced ? 1 : 0)
+  w.setU8(t + 73, v.isForced ? 1 : 0)
   {
     const list = w.inlineVector(t + 64, v.peers.length, 24)
     for (let i = 0; i < v.peers.length; i++) writePeerRef(w, list + i * 24, v.peers[i]!)
   }
   if (v.target === undefined) w.absent(t, 18)
   else w.setU64(t + 52, v.target)
+  if (v.loadShares === undefined) w.absent(t, 20)
+  else w.u64s(t + 68, v.loadShares)
   return t
 }
 
@@ -1211,6 +1217,7 @@ export function readOperator(r: BodyReader, t: number): ReceivedOperator {
     isForced: r.fieldU8(t, vt, 14) !== 0,
     peers: r.structs(t, vt, 16, 24, readPeerRef),
     target: r.fieldU64OrNone(t, vt, 18) as never,
+    loadShares: r.u64sOrNone(t, vt, 20) as never,
   }
   return restoreOperator(flat)
 }

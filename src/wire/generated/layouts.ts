@@ -697,7 +697,7 @@ export const regionFlowLayout: Layout = {
 }
 
 export const storeLoadLayout: Layout = {
-  name: 'StoreLoad', isResponse: false, tableBytes: 52, vtable: [18, 52, 4, 12, 20, 44, 28, 36, 48],
+  name: 'StoreLoad', isResponse: false, tableBytes: 56, vtable: [20, 56, 4, 12, 20, 44, 28, 36, 52, 48],
   fields: [
     { path: 'reads', slot: 4, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'writes', slot: 6, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
@@ -706,6 +706,7 @@ export const storeLoadLayout: Layout = {
     { path: 'syncMs', slot: 12, bytes: 8, kind: FieldKind.F64, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'applyMs', slot: 14, bytes: 8, kind: FieldKind.F64, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'isStopping', slot: 16, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'busyPercent', slot: 18, bytes: 4, kind: FieldKind.U32, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 
@@ -783,7 +784,7 @@ export const regionBeatLayout: Layout = {
 }
 
 export const operatorLayout: Layout = {
-  name: 'Operator', isResponse: false, tableBytes: 72, vtable: [20, 72, 68, 4, 12, 28, 60, 69, 64, 52],
+  name: 'Operator', isResponse: false, tableBytes: 76, vtable: [22, 76, 72, 4, 12, 28, 60, 73, 64, 52, 68],
   fields: [
     { path: 'kind', slot: 4, bytes: 1, kind: FieldKind.Name, required: false, names: operatorKindNames, struct: undefined, table: undefined },
     { path: 'regionId', slot: 6, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
@@ -793,6 +794,7 @@ export const operatorLayout: Layout = {
     { path: 'isForced', slot: 14, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'peers', slot: 16, bytes: 4, kind: FieldKind.Structs, required: false, names: undefined, struct: peerRefStruct, table: undefined },
     { path: 'target', slot: 18, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'loadShares', slot: 20, bytes: 4, kind: FieldKind.U64s, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 

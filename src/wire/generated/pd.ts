@@ -481,8 +481,13 @@ isStopping():boolean {
   return offset ? !!this.bb!.readInt8(this.bb_pos + offset) : false;
 }
 
+busyPercent():number|null {
+  const offset = this.bb!.__offset(this.bb_pos, 18);
+  return offset ? this.bb!.readUint32(this.bb_pos + offset) : null;
+}
+
 static startStoreLoad(builder:flatbuffers.Builder) {
-  builder.startObject(7);
+  builder.startObject(8);
 }
 
 static addReads(builder:flatbuffers.Builder, reads:bigint) {
@@ -525,12 +530,16 @@ static addIsStopping(builder:flatbuffers.Builder, isStopping:boolean) {
   builder.addFieldInt8(6, +isStopping, +false);
 }
 
+static addBusyPercent(builder:flatbuffers.Builder, busyPercent:number) {
+  builder.addFieldInt32(7, busyPercent, 0);
+}
+
 static endStoreLoad(builder:flatbuffers.Builder):flatbuffers.Offset {
   const offset = builder.endObject();
   return offset;
 }
 
-static createStoreLoad(builder:flatbuffers.Builder, reads:bigint, writes:bigint, writtenBytes:bigint, busiestOffset:flatbuffers.Offset, syncMs:number, applyMs:number, isStopping:boolean):flatbuffers.Offset {
+static createStoreLoad(builder:flatbuffers.Builder, reads:bigint, writes:bigint, writtenBytes:bigint, busiestOffset:flatbuffers.Offset, syncMs:number, applyMs:number, isStopping:boolean, busyPercent:number|null):flatbuffers.Offset {
   StoreLoad.startStoreLoad(builder);
   StoreLoad.addReads(builder, reads);
   StoreLoad.addWrites(builder, writes);
@@ -539,6 +548,8 @@ static createStoreLoad(builder:flatbuffers.Builder, reads:bigint, writes:bigint,
   StoreLoad.addSyncMs(builder, syncMs);
   StoreLoad.addApplyMs(builder, applyMs);
   StoreLoad.addIsStopping(builder, isStopping);
+  if (busyPercent !== null)
+    StoreLoad.addBusyPercent(builder, busyPercent);
   return StoreLoad.endStoreLoad(builder);
 }
 
@@ -1317,8 +1328,18 @@ target():bigint|null {
   return offset ? this.bb!.readUint64(this.bb_pos + offset) : null;
 }
 
+loadShares(index: number):bigint|null {
+  const offset = this.bb!.__offset(this.bb_pos, 20);
+  return offset ? this.bb!.readUint64(this.bb!.__vector(this.bb_pos + offset) + index * 8) : BigInt(0);
+}
+
+loadSharesLength():number {
+  const offset = this.bb!.__offset(this.bb_pos, 20);
+  return offset ? this.bb!.__vector_len(this.bb_pos + offset) : 0;
+}
+
 static startOperator(builder:flatbuffers.Builder) {
-  builder.startObject(8);
+  builder.startObject(9);
 }
 
 static addKind(builder:flatbuffers.Builder, kind:OperatorKind) {
@@ -1367,6 +1388,22 @@ static startPeersVector(builder:flatbuffers.Builder, numElems:number) {
 
 static addTarget(builder:flatbuffers.Builder, target:bigint) {
   builder.addFieldInt64(7, target, BigInt(0));
+}
+
+static addLoadShares(builder:flatbuffers.Builder, loadSharesOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(8, loadSharesOffset, 0);
+}
+
+static createLoadSharesVector(builder:flatbuffers.Builder, data:bigint[]):flatbuffers.Offset {
+  builder.startVector(8, data.length, 8);
+  for (let i = data.length - 1; i >= 0; i--) {
+    builder.addInt64(data[i]!);
+  }
+  return builder.endVector();
+}
+
+static startLoadSharesVector(builder:flatbuffers.Builder, numElems:number) {
+  builder.startVector(8, numElems, 8);
 }
 
 static endOperator(builder:flatbuffers.Builder):flatbuffers.Offset {

@@ -40,6 +40,7 @@ class Model {
   #id = 500
   readonly merger = new RegionMerger({
     labels: new RegionLabels(() => new KeyHistory(), () => 0),
+    busyPercentOf: () => 0,
     env: new TestEnv(this.world, 'pd'), config: defaultPdConfig, requestsOf: region => this.requests.get(region.regionId) ?? 0,
     tree: this.tree, operators: this.operators,
     takeId: () => this.#id++, bounds: () => anySize, isPossible: () => true, isOverdue: () => false, nodeOf: () => undefined,

@@ -1,14 +1,19 @@
 // A region that is asked too much is cut where half of the load goes; one hot key is left alone.
 import t from 'tap'
 import { validateBoundary, boundaryOf } from '../../../src/common/boundary.js'
-import { emptyBytes, utf8 } from '../../../src/common/bytes.js'
-import { encodeBytes } from '../../../src/common/memcomparable.js'
+import { emptyBytes, fromUtf8, utf8 } from '../../../src/common/bytes.js'
+import { rangeOfKeys } from '../../../src/common/key-range.js'
+import { decodeBytes, encodeBytes } from '../../../src/common/memcomparable.js'
 import { regionContains } from '../../../src/common/region.js'
 import { Cf } from '../../../src/engine/api.js'
 import type { Engine } from '../../../src/engine/api.js'
 import { BatchWriter } from '../../../src/engine/batch-writer.js'
 import { SimRandom } from '../../../src/sim/random.js'
+import { BusyWatch } from '../../../src/store/health/busy-watch.js'
+import { storeLoad } from '../../../src/store/heartbeat/load-report.js'
+import type { StoreShared } from '../../../src/store/shared.js'
 import { fairBorder, RegionLoad } from '../../../src/store/split/region-load.js'
+import type { StoreLoad } from '../../../src/wire/schedule-messages.js'
 import { StoreCluster } from '../kit.js'
 
 const engineKey = (at: number): Uint8Array => encodeBytes(utf8(`r\0\0\0key-${String(at).padStart(4, '0')}`))
@@ -110,5 +115,47 @@ t.test('a split needs rows and lasting load on both sides', t => {
   t.equal(regionsAfter([0, 2_999], request => 2_999 - request), 1, 'descending keys')
   t.equal(regionsAfter([0, 2_999], spread), 2)
   t.equal(regionsAfter([0, 2_999], spread, Cf.Write), 2, 'transactional rows count too')
+  t.end()
+})
+
+t.test('PD\'s operator splits a region by the keys of batches, in its proportions, but not one key, appends or with splits off', t => {
+  const bordersAfter = (keysAt: (step: number) => readonly number[], splitRequestsMin = 3_000): readonly number[] => {
+    const cluster = new StoreCluster(1, 1, { splitRequestsMin })
+    cluster.bootstrap(1)
+    cluster.elect()
+    const store = cluster.machines[0]!.store!
+    const region = cluster.region()
+    cluster.operators.push({ kind: 'splitRegion', regionId: region.regionId, epoch: region.epoch, keys: [], loadShares: [2, 1, 1] })
+    for (let step = 0; step < 2_400; step++) {
+      store.read(cluster.context(region), rangeOfKeys(keysAt(step).map(engineKey)), () => {})
+      cluster.world.runFor(5)
+    }
+    const starts = store.peers(0).flatMap(({ region: { startKey } }) => startKey.length === 0 ? [] : fromUtf8(decodeBytes(startKey)!.plain))
+    return starts.map(start => Math.round(Number(start.slice(-4)) / 250)).sort()
+  }
+  const random = new SimRandom(7, 'batches')
+  const batch = (): readonly number[] => Array.from({ length: 8 }, () => random.below(1_000))
+  t.same(bordersAfter(batch), [2, 3], 'at a half and at three quarters')
+  t.same([bordersAfter(() => [7]), bordersAfter(step => [step]), bordersAfter(step => [9_999 - step])], [[], [], []])
+  t.same(bordersAfter(step => [step % 2 * 5_000 + step]).length, 1, 'two streams of appends are parted, and no more')
+  t.same(bordersAfter(batch, 100_000_000), [])
+  t.end()
+})
+
+t.test('a store reports that it is busy at once, and does not take its own delays for a slow disk', t => {
+  const [busy, clock] = [new BusyWatch(), { atMs: 0, usedMs: 0 }]
+  const syncLatency = { ms: 300 }
+  const second = (usedMs: number): boolean => {
+    clock.atMs += 1_000
+    clock.usedMs += usedMs
+    return busy.endSecond({ monotonicMs: () => clock.atMs, wallMs: () => 0, busyMs: () => clock.usedMs })
+  }
+  const report = (): StoreLoad => storeLoad({ asked: new Set(), busy, syncLatency, applyLatency: { ms: 0 } } as unknown as StoreShared)
+  t.same([0, 0, 1_000].map(second), [false, false, false])
+  t.match(report(), { busyPercent: 20, syncMs: 300 })
+  t.same(Array.from({ length: 20 }, () => second(1_000)).map(Number).join(''), '00111111111111111000')
+  t.match(report(), { busyPercent: 100, syncMs: 0 })
+  syncLatency.ms = 2_000
+  t.equal(report().syncMs, 2_000)
   t.end()
 })

@@ -1,9 +1,12 @@
 import type { StoreId } from '../../../common/ids.js'
+import { busyPercentMin } from '../../../wire/schedule-messages.js'
 import type { RegionRecord } from '../region-record.js'
+import { stillBusyPercent } from './busy-stores.js'
 import type { Decisions } from './decisions.js'
 import { requestsOf } from './hot-regions.js'
 import { Leveller } from './leveller.js'
 import type { Measure } from './leveller.js'
+import { LoadSpreader } from './load-spreader.js'
 import { moveLeader, moveReplica, transferLeader } from './moves.js'
 import type { Round, Scheduler } from './round.js'
 import { meanOf } from './store-sums.js'
@@ -22,6 +25,8 @@ const hotRatio = 1.2
 const relievedRatio = 1.05
 const guardedRatio = 1.15
 const candidatesMax = 64
+/** For this share of the cooldown, the load of a region that has split is unknown. */
+const unmeasuredShare = 1 / 4
 
 export const isLoaded = (store: StoreSums): boolean => store.requests > loadMin.requests || store.writtenBytes > loadMin.writtenBytes
 
@@ -43,28 +48,46 @@ function loadOf(round: Round, region: RegionRecord, load: Load): number {
 const notableLoad = (store: StoreSums, load: Load, mean: number): number =>
   Math.min(0.02 * mean, 0.9 * store[load] / Math.max(1, load === 'requests' ? store.leaders : store.view.regions))
 
+/** Keeps the schedulers that count regions, bytes or requests from working against the load spreader. */
+function busyGuard(round: Round, region: RegionRecord, to: StoreSums, from: StoreSums): string | undefined {
+  const { nowMs, cluster: { heat, cooldowns, config, settings } } = round
+  const isFilling = ({ view: { space } }: StoreSums): boolean => space.availableBytes < (1 - config.highSpaceRatio) * space.capacityBytes
+  if (!settings().isOn('balance-hot-region') || (isFilling(from) && !isFilling(to))) return undefined
+  const carriesLoad = region.leaderStore === from.storeId || (heat.flowOf(region)?.writes ?? 0) > 0
+  const percent = carriesLoad ? Math.max(heat.busyPercentOf(region), heat.busyPercentOf(region, to.storeId)) : 0
+  if (percent === 0 && cooldowns.refusal(region.regionId, 'split', nowMs, unmeasuredShare) === undefined) return undefined
+  if (nowMs < heat.busy.spreadingUntilMs) return 'the load of busy stores is being spread'
+  if (heat.busy.percentOf(to.storeId) + percent >= stillBusyPercent) return `the move would make store ${to.storeId} busy`
+  const isBusy = heat.busy.percentOf(from.storeId) >= busyPercentMin
+  return isBusy ? `store ${from.storeId} is busy, so its regions are placed by their load` : undefined
+}
+
 /** A filter for other schedulers, which rejects moves that balance-hot-region would undo. */
 export function heatGuard(round: Round, load: Load): NonNullable<Measure['refusal']> {
   if (!round.cluster.settings().isOn('balance-hot-region')) return () => undefined
   const mean = meanOf(storesOf(round, load), store => store[load])
-  return (region, to) => {
+  return (region, to, from) => {
     const added = loadOf(round, region, load)
     const isHarmless = to[load] + added <= Math.max(guardedRatio * mean, loadMin[load]) || added <= 0.75 * notableLoad(to, load, mean)
-    return isHarmless ? undefined : `the move would make store ${to.storeId} hot`
+    return isHarmless ? busyGuard(round, region, to, from) : `the move would make store ${to.storeId} hot`
   }
 }
 
 /**
  * Balances read and write load. It looks for hot stores, not hot regions, so many warm regions count as much as one hot one. It
- * tries the cheapest remedy first, a leader transfer, and moves data only if the store stays hot.
+ * tries the cheapest remedy first, a leader transfer, and moves data only if the store stays hot. Stores whose event loop is busy
+ * are left to the load spreader, which also splits regions.
  */
 export class BalanceHot implements Scheduler {
   readonly #hotSinceMs: Record<Load, Map<StoreId, number>> = { requests: new Map(), writtenBytes: new Map() }
+  readonly #spreader = new LoadSpreader()
   readonly #transfers = new Leveller(transferLeader, round => this.#measure(round, 'requests', 0.5))
   readonly #leaderMoves = new Leveller(moveLeader, round => this.#measure(round, 'requests', 1))
   readonly #replicaMoves = new Leveller(moveReplica, round => this.#measure(round, 'writtenBytes', 1))
 
   run(round: Round, decisions: Decisions): string {
+    const spreading = this.#spreader.run(round, decisions)
+    if (spreading !== undefined) return spreading
     this.#watch(round, 'requests')
     this.#watch(round, 'writtenBytes')
     const requests = this.#transfers.run(round, decisions)
@@ -104,6 +127,8 @@ export class BalanceHot implements Scheduler {
       candidates: from => from.hot.filter(region => load === 'writtenBytes' || region.leaderStore === from.storeId)
         .sort((left, right) => weight(right) - weight(left)).slice(0, candidatesMax),
       regionRefusal: (region, from) => weight(region) >= notableLoad(from, load, mean) ? undefined : 'its load is too small to matter',
+      refusal: (region, to, from) => round.cluster.heat.busy.percentOf(to.storeId) >= stillBusyPercent ? `store ${to.storeId} is busy`
+        : busyGuard(round, region, to, from),
       text: store => load === 'requests' ? `${store.requests} requests/s` : `${Math.round(store.writtenBytes / 1024)} KiB/s`,
     }
   }

@@ -3,11 +3,14 @@ import { busiestMax } from '../../../wire/schedule-messages.js'
 import type { Flow, RegionFlow, StoreLoad } from '../../../wire/schedule-messages.js'
 import type { RegionRecord } from '../region-record.js'
 import type { RegionTree } from '../region-tree.js'
+import { BusyStores } from './busy-stores.js'
 
 /** After a transfer, clients need this long to find the new leader, and only then does its average reflect the region's load. */
 const settleMs = 6_000
 /** Load that no store has confirmed for this long is ignored. It is twice the longest heartbeat interval. */
 const staleMs = 120_000
+/** A region is loaded if it takes this much of its leader's event loop, with at least so many requests per second. */
+const loadedMin = { percent: 2, requests: 5 }
 
 export const requestsOf = ({ reads, writes }: Flow): number => reads + writes
 
@@ -22,15 +25,20 @@ interface Heat {
  * so it moves with the leader at once and is counted once, however old the two stores' reports are.
  */
 export class HotRegions {
+  readonly busy: BusyStores
   readonly #tree: RegionTree
   /** Indexed by the store that leads them. */
   readonly #heat = new Map<StoreId, Map<RegionId, Heat>>()
   /** The requests per second of all regions that a store did not list individually. */
   readonly #rest = new Map<StoreId, number>()
 
-  constructor(tree: RegionTree) { this.#tree = tree }
+  constructor(tree: RegionTree) {
+    this.#tree = tree
+    this.busy = new BusyStores(tree)
+  }
 
   heard(store: StoreId, load: StoreLoad, nowMs: number): void {
+    this.busy.heard(store, load, nowMs)
     const named = load.busiest.slice(0, busiestMax)
     const heat = new Map([...this.#heat.get(store) ?? []].filter(([, { movedAtMs }]) => nowMs - movedAtMs < settleMs))
     let rest = named.reduce((sum, flow) => sum - requestsOf(flow), requestsOf(load))
@@ -44,6 +52,7 @@ export class HotRegions {
   }
 
   leaderMoved(region: RegionId, from: StoreId, to: StoreId, nowMs: number): void {
+    this.busy.leaderMoved(region, from, to, nowMs)
     const heat = this.#heat.get(from)?.get(region)
     if (heat === undefined) return
     this.#heat.get(from)?.delete(region)
@@ -51,6 +60,7 @@ export class HotRegions {
   }
 
   forget(store: StoreId): void {
+    this.busy.forget(store)
     this.#heat.delete(store)
     this.#rest.delete(store)
   }
@@ -65,6 +75,13 @@ export class HotRegions {
   requestsOf(region: RegionRecord): number {
     const flow = this.flowOf(region)
     return flow === undefined ? 0 : requestsOf(flow)
+  }
+
+  /** The percentage of a store's event loop that leading the region takes; 0 if that is too little to matter, or unknown. */
+  busyPercentOf(region: RegionRecord, store = region.leaderStore): number {
+    const requests = this.requestsOf(region)
+    const percent = store === undefined || requests < loadedMin.requests ? 0 : this.busy.percentFor(store, requests)
+    return percent < loadedMin.percent ? 0 : percent
   }
 
   each(nowMs: number, visit: (region: RegionRecord, flow: RegionFlow, leader: StoreId) => void): void {

@@ -7,6 +7,7 @@ import { Leveller } from './leveller.js'
 import type { Measure } from './leveller.js'
 import { moveReplica, transferLeader } from './moves.js'
 import type { Move } from './moves.js'
+import { isInRange } from './round.js'
 import type { Round, Scheduler } from './round.js'
 import type { SchedulerEntry } from './scheduling-state.js'
 import { influenceOf } from './store-sums.js'
@@ -17,9 +18,6 @@ const pieceRegions = 2_048
 const sampleSize = 16
 
 type Range = Pick<SchedulerEntry, 'start' | 'end'>
-
-export const isInRange = (region: RegionRecord, { start, end }: Range): boolean =>
-  (end === '' || region.start < end) && (region.end === '' || region.end > start)
 
 /** Balances the leader and replica counts of one key range, regardless of what else the stores hold. */
 export class ScatterRange implements Scheduler {

@@ -1,5 +1,6 @@
 import type { RegionId } from '../../../common/ids.js'
 import type { RegionRecord } from '../region-record.js'
+import { stillBusyPercent } from './busy-stores.js'
 import type { Decisions } from './decisions.js'
 import { transferLeader } from './moves.js'
 import type { Round } from './round.js'
@@ -27,7 +28,8 @@ export function spreadParts(round: Round, decisions: Decisions, policy: SpreadPo
   for (const [at, region] of [...regions.entries()].reverse()) {
     const from = leaders[at]
     if (from === undefined || !decisions.accepts(region.regionId, 0, policy.regionRefusal(region))) continue
-    const targets = round.followersOf(region).filter(to => partsOn(to) + 1 < partsOn(from))
+    const targets = round.followersOf(region)
+      .filter(to => partsOn(to) + 1 < partsOn(from) && round.cluster.heat.busy.percentOf(to.storeId) < stillBusyPercent)
       .sort((left, right) => partsOn(left) - partsOn(right) || policy.score(left, 1) - policy.score(right, 1))
     const to = targets.find(target => decisions.accepts(region.regionId, target.storeId,
       transferLeader.refusal(round, region, from, target) ?? policy.refusal(region, from, target)

@@ -1,0 +1,136 @@
+import type { RegionId, StoreId } from '../../../common/ids.js'
+import { busiestMax, busyPercentMin } from '../../../wire/schedule-messages.js'
+import type { StoreLoad } from '../../../wire/schedule-messages.js'
+import type { RegionTree } from '../region-tree.js'
+
+/** A report averages over about this long, so one that arrives sooner after a change is ignored. */
+export const reportWindowMs = 5_000
+const settleMs = 4_000
+/** A store must stay busy for this long, so that a burst moves nothing. It stops being busy below `stillBusyPercent`. */
+const confirmMs = 4_500
+export const stillBusyPercent = 70
+const reportsMax = 12
+const staleMs = 120_000
+/** How long a measurement waits for a store that has not reported. */
+const waitMsMax = 12_000
+/** A store's requests changing by this factor is a new workload. That restarts a measurement that is at least `afterMs` old. */
+const jump = { factor: 1.5, percentMin: 50, afterMs: 15_000 }
+/** A region with this share of a store's requests invalidates the store's reports when it moves or splits. */
+const notableShare = 0.03
+
+export interface Report {
+  readonly atMs: number
+  readonly percent: number
+  readonly load: StoreLoad
+}
+
+interface Kept extends Report {
+  /** When the first of the reports arrived that this one has replaced. */
+  readonly slotAtMs: number
+  readonly versions: readonly (readonly [RegionId, number | undefined])[]
+}
+
+interface Known {
+  latest: Report
+  busySinceMs: number
+  ignoredUntilMs: number
+  reports: Kept[]
+}
+
+const requestsOf = ({ load }: Report): number => load.reads + load.writes
+
+/** Tracks how busy each store's event loop is. While any is busy, it collects comparable reports from all of them. */
+export class BusyStores {
+  /** The load spreader is working, unless it has been paused since. */
+  spreadingUntilMs = -Infinity
+  readonly #tree: RegionTree
+  readonly #stores = new Map<StoreId, Known>()
+  /** undefined: no measurement is running. */
+  #sinceMs: number | undefined
+  #waitingSinceMs: number | undefined
+
+  constructor(tree: RegionTree) { this.#tree = tree }
+
+  heard(store: StoreId, load: StoreLoad, nowMs: number): void {
+    if (load.busyPercent === undefined) return this.forget(store)
+    const report = { atMs: nowMs, percent: Math.min(100, load.busyPercent), load: { ...load, busiest: load.busiest.slice(0, busiestMax) } }
+    const known = this.#stores.get(store) ?? { latest: report, busySinceMs: Infinity, ignoredUntilMs: -Infinity, reports: [] }
+    this.#stores.set(store, known)
+    known.latest = report
+    if (report.percent < stillBusyPercent) known.busySinceMs = Infinity
+    if (report.percent >= busyPercentMin) {
+      known.busySinceMs = Math.min(known.busySinceMs, nowMs)
+      this.#sinceMs ??= nowMs
+    }
+    if (this.#sinceMs === undefined || nowMs < Math.max(this.#sinceMs, known.ignoredUntilMs)) return
+    const last = known.reports.at(-1)
+    if (last !== undefined && nowMs - this.#sinceMs >= jump.afterMs && isJump(last, report)) return this.restart(nowMs)
+    const versions = report.load.busiest.filter(flow => flow.reads + flow.writes >= notableShare * requestsOf(report))
+      .map(({ regionId }) => [regionId, this.#tree.byId(regionId)?.version] as const)
+    const slotAtMs = last !== undefined && nowMs - last.slotAtMs < settleMs ? known.reports.pop()!.slotAtMs : nowMs
+    if (known.reports.push({ ...report, slotAtMs, versions }) > reportsMax) known.reports.shift()
+  }
+
+  /** Discards the measurement, because the load has changed. */
+  restart(nowMs: number, pauseMs = settleMs): void {
+    this.#clear()
+    this.#sinceMs = nowMs + pauseMs
+  }
+
+  #clear(): void {
+    for (const known of this.#stores.values()) known.reports = []
+    this.#sinceMs = this.#waitingSinceMs = undefined
+  }
+
+  leaderMoved(region: RegionId, from: StoreId, to: StoreId, nowMs: number): void {
+    if (this.#stores.get(from)?.reports.at(-1)?.versions.some(([id]) => id === region) !== true) return
+    for (const store of [from, to]) this.#invalidate(this.#stores.get(store), nowMs)
+  }
+
+  #invalidate(known: Known | undefined, nowMs: number): void {
+    if (known === undefined) return
+    known.reports = []
+    known.ignoredUntilMs = nowMs + settleMs
+  }
+
+  forget(store: StoreId): void { this.#stores.delete(store) }
+
+  /** From the latest report; 0 if unknown. */
+  percentOf(store: StoreId): number { return this.#stores.get(store)?.latest.percent ?? 0 }
+
+  /** The percentage of the store's event loop that so many of its requests per second take. */
+  percentFor(store: StoreId, requests: number): number {
+    const latest = this.#stores.get(store)?.latest
+    return latest === undefined ? 0 : latest.percent * Math.min(1, requests / Math.max(1, requestsOf(latest)))
+  }
+
+  isLongBusy(store: StoreId): boolean {
+    const known = this.#stores.get(store)
+    return known !== undefined && known.latest.percent >= busyPercentMin && known.latest.atMs - known.busySinceMs >= confirmMs
+  }
+
+  /** @returns the reports of those stores that have any, oldest first; undefined if no store is busy, or reports are still expected */
+  measurement(stores: readonly StoreId[], nowMs: number): ReadonlyMap<StoreId, readonly Report[]> | undefined {
+    if (this.#sinceMs === undefined || nowMs < this.#sinceMs) return undefined
+    if (stores.every(store => this.percentOf(store) < stillBusyPercent)) this.#clear()
+    if (!stores.some(store => this.isLongBusy(store))) return undefined
+    const measured = new Map<StoreId, readonly Report[]>()
+    let isComplete = true
+    for (const store of stores) {
+      const known = this.#stores.get(store)
+      if (known === undefined) continue
+      const hasSplit = known.reports[0]?.versions.some(([id, version]) => this.#tree.byId(id)?.version !== version) === true
+      if (hasSplit) this.#invalidate(known, nowMs)
+      const reports = known.reports.filter(report => nowMs - report.atMs < staleMs)
+      if (reports.length > 0) measured.set(store, reports)
+      else isComplete = false
+    }
+    this.#waitingSinceMs = isComplete ? undefined : this.#waitingSinceMs ?? nowMs
+    return nowMs - (this.#waitingSinceMs ?? -Infinity) >= waitMsMax ? measured : undefined
+  }
+}
+
+function isJump(before: Report, after: Report): boolean {
+  const requests = [requestsOf(before), requestsOf(after)]
+  return Math.max(before.percent, after.percent) >= jump.percentMin && Math.max(...requests) > jump.factor * Math.min(...requests)
+}

@@ -1,0 +1,98 @@
+/** Estimates what each region costs its leader and its replicas, in shares of an event loop. */
+import type { RegionId, StoreId } from '../../../common/ids.js'
+import type { Flow } from '../../../wire/schedule-messages.js'
+import type { RegionTree } from '../region-tree.js'
+import { reportWindowMs } from './busy-stores.js'
+import type { Report } from './busy-stores.js'
+
+/** The work of a write, relative to a read: on every replica, and on the leader besides. So many bytes count as another write. */
+const writeWork = { replica: 0.7, leader: 1.8, bytes: 4_096 }
+/** A store with less work per second is busy with something that moving regions would not change. */
+const workMin = 20
+/** Stores count as equal within this share, plus what `drift` and chance can do to the reports that were averaged. */
+const tolerance = { base: 0.04, drift: 0.12, deviations: 2 }
+
+export interface RegionCost {
+  /** Moves with the leadership. */
+  readonly leader: number
+  /** Falls on every replica, the leader's included. */
+  readonly replica: number
+}
+
+export interface StoreEstimate {
+  /** The measured share of time in which its event loop was busy. */
+  readonly busy: number
+  /** Its whole load. */
+  readonly load: number
+  /** The part of `load` that belongs to no listed region. */
+  readonly fixed: number
+}
+
+export interface LoadEstimate {
+  readonly stores: ReadonlyMap<StoreId, StoreEstimate>
+  readonly regions: Map<RegionId, RegionCost>
+  /** A store within this share of the mean load may be exactly at it. */
+  readonly tolerance: number
+}
+
+const meanOf = (reports: readonly Report[], of: (report: Report) => number): number =>
+  reports.reduce((sum, report) => sum + of(report), 0) / reports.length
+
+function workOf({ reads, writes, writtenBytes }: Flow): RegionCost {
+  const units = writes + writtenBytes / writeWork.bytes
+  return { leader: reads + writeWork.leader * units, replica: writeWork.replica * units }
+}
+
+/** The average work of the regions that the reporting store still leads, and each store's total. */
+function averageWork(measured: ReadonlyMap<StoreId, readonly Report[]>, tree: RegionTree):
+{ readonly regions: ReadonlyMap<RegionId, RegionCost>; readonly stores: ReadonlyMap<StoreId, number> } {
+  const regions = new Map<RegionId, RegionCost>()
+  const stores = new Map<StoreId, number>()
+  const add = (store: StoreId, work: number): void => { stores.set(store, (stores.get(store) ?? 0) + work) }
+  for (const [store, reports] of measured) {
+    for (const { load } of reports) {
+      const all = workOf(load)
+      add(store, (all.leader + all.replica) / reports.length)
+      for (const flow of load.busiest) {
+        const region = tree.byId(flow.regionId)
+        if (region?.leaderStore !== store) continue
+        const [work, sum] = [workOf(flow), regions.get(flow.regionId) ?? { leader: 0, replica: 0 }]
+        const [leader, replica] = [work.leader / reports.length, work.replica / reports.length]
+        regions.set(flow.regionId, { leader: sum.leader + leader, replica: sum.replica + replica })
+        for (let at = 0; at < region.peerCount; at++) if (region.storeAt(at) !== store) add(region.storeAt(at), replica)
+      }
+    }
+  }
+  return { regions, stores }
+}
+
+/**
+ * Neither requests nor busy time alone show a store's load. Requests differ in cost, and a store with few requests is busier than they
+ * explain, because its batches are small. So a store's load is what its requests would cost on the busiest store, kept between its busy
+ * share and the cube of that share. Saturated stores thereby count as equal, whatever their requests.
+ * @returns undefined if no busy store serves enough requests
+ */
+export function estimateLoad(measured: ReadonlyMap<StoreId, readonly Report[]>, tree: RegionTree): LoadEstimate | undefined {
+  const work = averageWork(measured, tree)
+  const all = [...measured].map(([storeId, reports]) =>
+    ({ storeId, reports, busy: meanOf(reports, report => report.percent) / 100, work: work.stores.get(storeId) ?? 0 }))
+  const [busiest] = all.filter(store => store.work >= workMin).sort((left, right) => right.busy - left.busy || right.work - left.work)
+  if (busiest === undefined) return undefined
+  const unit = busiest.busy / busiest.work
+  const stores = new Map(all.map(({ storeId, busy, work: own }) => {
+    const load = Math.min(busy, Math.max(busy ** 3, own * unit))
+    return [storeId, { busy, load, fixed: load, unit: own >= workMin ? load / own : unit }]
+  }))
+  const regions = new Map<RegionId, RegionCost>()
+  for (const [id, { leader, replica }] of work.regions) {
+    const region = tree.byId(id)!
+    const home = stores.get(region.leaderStore!)!
+    const cost = { leader: leader * home.unit, replica: replica * Math.min(unit, home.unit) }
+    regions.set(id, cost)
+    home.fixed -= cost.leader
+    for (const store of region.peers().flatMap(peer => stores.get(peer.storeId) ?? [])) store.fixed -= cost.replica
+  }
+  const windows = 1 + (busiest.reports.at(-1)!.atMs - busiest.reports[0]!.atMs) / reportWindowMs
+  const chance = tolerance.deviations / Math.sqrt(busiest.work * windows * reportWindowMs / 1_000)
+  return { stores, regions, tolerance: tolerance.base + tolerance.drift / windows + chance }
+}

@@ -1,0 +1,184 @@
+import type { RegionId, StoreId } from '../../../common/ids.js'
+import { busyPercentMin, loadSplitSecondsMax } from '../../../wire/schedule-messages.js'
+import { planOf } from '../operator-steps.js'
+import type { OperatorPlan } from '../operator-steps.js'
+import { keyBytes } from '../key-text.js'
+import type { RegionRecord } from '../region-record.js'
+import type { Decisions } from './decisions.js'
+import { busyRefusal, leaderTargetRefusal, unstableRefusal } from './filters.js'
+import { estimateLoad } from './load-estimate.js'
+import type { LoadEstimate } from './load-estimate.js'
+import { planLoad } from './load-plan.js'
+import type { LoadMove, LoadPlan } from './load-plan.js'
+import { moveLeader, moveReplica, placeOf, transferLeader } from './moves.js'
+import { isInRange } from './round.js'
+import type { Round } from './round.js'
+import { scatterSteps } from './scatter-plan.js'
+
+/** The operator reaches the store with a heartbeat, and the store then samples. After that the region's load counts as indivisible. */
+const splitMsMax = 1_000 * loadSplitSecondsMax + 7_000
+/** Moves that have not started after this long are dropped, and the load is measured again. */
+const movesMsMax = 60_000
+/** The pause after a plan that found nothing to do. */
+const idlePauseMs = 10_000
+/** After this long without a run the scheduler has been paused, and its plan and measurement are out of date. */
+const pausedMsMin = 5_000
+/** The unit of an operator's `loadShares`. */
+const wholeShare = 1_000_000
+
+interface Split {
+  readonly region: RegionRecord
+  readonly shares: readonly number[]
+}
+
+/** The work on one measurement. */
+interface Pass {
+  readonly estimate: LoadEstimate
+  readonly overloaded: readonly StoreId[]
+  readonly reason: string
+  untilMs: number
+  splits: readonly Split[]
+  /** The regions that this pass has created. */
+  readonly parts: Set<RegionId>
+  /** The moves that have not started. A region stays listed until its last operator has ended. */
+  moves: Map<RegionId, readonly LoadMove[]>
+}
+
+/**
+ * Relieves stores whose event loop is busy while others have less load. Request rates change as load is spread, so it works in
+ * passes, each on one measurement:
+ *
+ *   measure all stores ─► plan ─► split regions into parts that fit the other stores ─► plan ─► move leaders, then followers
+ */
+export class LoadSpreader {
+  #pass: Pass | undefined
+  #ranAtMs = Infinity
+
+  /** @returns a verdict, or undefined if no store needs relief */
+  run(round: Round, decisions: Decisions): string | undefined {
+    const { nowMs, cluster: { heat: { busy } } } = round
+    if (nowMs - this.#ranAtMs > pausedMsMin) {
+      this.#pass = undefined
+      busy.restart(nowMs)
+    }
+    this.#ranAtMs = nowMs
+    const pass = this.#pass ??= begin(round, decisions)
+    if (pass === undefined) return undefined
+    if (pass.splits.length > 0 && collectParts(round, pass)) adopt(round, decisions, pass, plan(round, pass, false))
+    for (const [id, moves] of pass.moves) advance(round, decisions, pass, id, moves)
+    const isOver = pass.splits.length === 0 && (pass.moves.size === 0 || nowMs >= pass.untilMs)
+    busy.spreadingUntilMs = isOver ? nowMs : pass.untilMs
+    if (!isOver) return `load is being spread: ${pass.reason}`
+    this.#pass = undefined
+    busy.restart(nowMs)
+    return undefined
+  }
+}
+
+function begin(round: Round, decisions: Decisions): Pass | undefined {
+  const { nowMs, serving, cluster: { heat: { busy }, tree } } = round
+  const measured = busy.measurement(serving.map(store => store.storeId), nowMs)
+  const estimate = measured && estimateLoad(measured, tree)
+  if (estimate === undefined) return undefined
+  const stores = [...estimate.stores].sort(([, left], [, right]) => right.load - left.load)
+  const bound = (1 + estimate.tolerance) * stores.reduce((sum, [, { load }]) => sum + load, 0) / stores.length
+  const overloaded = stores
+    .flatMap(([id, store]) => busy.isLongBusy(id) && 100 * store.busy >= busyPercentMin && store.load > bound ? [id] : [])
+  if (overloaded.length === 0) return undefined
+  const textOf = (id: StoreId): string => `store ${id} is ${Math.round(100 * estimate.stores.get(id)!.busy)}% busy`
+  const reason = `${textOf(overloaded[0]!)}, and ${textOf(stores.at(-1)![0])}`
+  const pass: Pass = { estimate, overloaded, reason, untilMs: nowMs, splits: [], parts: new Set(), moves: new Map() }
+  adopt(round, decisions, pass, plan(round, pass, true))
+  if (pass.splits.length + pass.moves.size > 0) return pass
+  decisions.accepts(0, overloaded[0]!, `${reason}, but no split or move would relieve it`)
+  busy.restart(nowMs, idlePauseMs)
+  return undefined
+}
+
+function plan(round: Round, { estimate, overloaded, parts }: Pass, maySplit: boolean): LoadPlan {
+  const { nowMs, ranges, cluster: { cooldowns, labels } } = round
+  const isFree = (region: RegionRecord): boolean => !ranges.some(range => isInRange(region, range))
+    && (busyRefusal(round, region) ?? labels.scheduleRefusal(region) ?? cooldowns.refusal(region.regionId, 'failure', nowMs)) === undefined
+  const isRested = ({ regionId }: RegionRecord): boolean =>
+    (cooldowns.refusal(regionId, 'leader', nowMs) ?? cooldowns.refusal(regionId, 'replica', nowMs)) === undefined
+  return planLoad(round, estimate, {
+    overloaded, mayMove: region => isFree(region) && (parts.has(region.regionId) || isRested(region)),
+    maySplit: region => maySplit && isFree(region),
+  })
+}
+
+function adopt(round: Round, decisions: Decisions, pass: Pass, { splits, moves }: LoadPlan): void {
+  pass.splits = [...splits].map(([id, shares]) => ({ region: round.cluster.tree.byId(id)!, shares }))
+  pass.moves = new Map(moves)
+  pass.untilMs = round.nowMs + (splits.size > 0 ? splitMsMax : movesMsMax)
+  for (const { region, shares } of pass.splits) {
+    const loadShares = shares.map(share => Math.ceil(wholeShare * share))
+    round.start(decisions, region, planOf({ kind: 'splitRegion', ...placeOf(region), keys: [], loadShares }), pass.reason)
+  }
+}
+
+/** Gives the parts of the finished splits their costs. @returns false while a split is still expected */
+function collectParts({ nowMs, cluster: { tree, operators, heat } }: Round, pass: Pass): boolean {
+  const partsOf = ({ region, shares }: Split): readonly RegionRecord[] =>
+    tree.scan(keyBytes(region.start), keyBytes(region.end), shares.length + 1)
+  const isRunning = ({ region }: Split): boolean => operators.of(region.regionId)?.kind === 'splitRegion'
+  // PD can learn of the parts in any order, and can move only those whose leader has reported.
+  const isExpected = (split: Split): boolean => {
+    const parts = partsOf(split)
+    return isRunning(split) || parts.some((part, at) => part.term === 0 || part.start !== (parts[at - 1]?.end ?? split.region.start))
+  }
+  if (nowMs < pass.untilMs && pass.splits.some(isExpected)) return false
+  for (const split of pass.splits) {
+    const { region: { regionId }, shares } = split
+    if (isRunning(split) && operators.pendingOf(regionId)?.source === 'scheduler') operators.cancel(regionId, 'its load cannot be divided')
+    const [parts, cost] = [partsOf(split), pass.estimate.regions.get(regionId)!]
+    // With fewer parts than requested, only the next measurement knows their costs. Until then the region counts as whole.
+    if (parts.length !== shares.length) continue
+    for (const [at, part] of parts.entries()) {
+      pass.estimate.regions.set(part.regionId, { leader: cost.leader * shares[at]!, replica: cost.replica * shares[at]! })
+      pass.parts.add(part.regionId)
+    }
+  }
+  heat.busy.restart(nowMs)
+  return true
+}
+
+/** Starts the region's next move if it can. A move that is refused cancels the later ones, which build on it. */
+function advance(round: Round, decisions: Decisions, pass: Pass, id: RegionId, [move, ...rest]: readonly LoadMove[]): void {
+  const { nowMs, cluster: { tree, operators, cooldowns } } = round
+  const region = tree.byId(id)
+  if (operators.of(id) !== undefined) return
+  if (region === undefined || move === undefined || nowMs >= pass.untilMs || cooldowns.refusal(id, 'failure', nowMs) !== undefined) {
+    pass.moves.delete(id)
+    return
+  }
+  const next = operatorFor(round, region, move)
+  if ('steps' in next) {
+    round.start(decisions, region, next, pass.reason)
+    pass.moves.set(id, rest)
+    return
+  }
+  decisions.accepts(id, move.to, next.reason)
+  if (next.isLasting) pass.moves.delete(id)
+}
+
+function operatorFor(round: Round, region: RegionRecord, { from: replaced, to: target, leads }: LoadMove):
+OperatorPlan | { readonly reason: string; readonly isLasting: boolean } {
+  const [from, to] = [replaced === undefined ? round.leaderOf(region) : round.stores.get(replaced), round.stores.get(target)]
+  if (from === undefined || to === undefined || from === to || region.peerOn(from.storeId) === undefined) {
+    return { reason: 'the region has changed since the move was planned', isLasting: true }
+  }
+  const isLeaders = region.leaderStore === from.storeId
+  const kind = replaced === undefined ? transferLeader : leads && isLeaders ? moveLeader : moveReplica
+  const delay = kind.regionRefusal(round, region) ?? kind.delay(round, from, 'remove') ?? kind.delay(round, to, 'add')
+  if (delay !== undefined) return { reason: delay, isLasting: false }
+  const refusal = kind.refusal(round, region, from, to)
+    ?? (leads ? leaderTargetRefusal(round, to) ?? unstableRefusal(round, region, target) : undefined)
+  // A transfer is refused while its target lags, which passes.
+  if (refusal !== undefined) return { reason: refusal, isLasting: kind !== transferLeader || region.pending.length === 0 }
+  const waiting = { reason: 'PD is waiting to allocate more ids', isLasting: false }
+  if (kind !== moveReplica || !leads) return kind.plan(round, region, from, to) ?? waiting
+  const voters = region.peers().flatMap(peer => peer.role !== 'voter' ? [] : peer.storeId === replaced ? target : peer.storeId)
+  const [first, ...steps] = scatterSteps(round, region, { voters, leader: target }) ?? []
+  return first === undefined ? waiting : { name: 'moveLeader', steps: [first, ...steps] }
+}

@@ -1,0 +1,33 @@
+import { usableCores } from './cpu-limit.js'
+
+/** A CPU quota can change while the process runs. It is read again after this long, unless the process is nearly idle. */
+const quotaMs = 3_000
+const idleShareMax = 0.005
+
+let isMeasured = false
+
+/** Call it in a process whose event loop serves one store. Stores that share a loop gain nothing by passing load to each other. */
+export function measureBusyTime(): void { isMeasured = true }
+
+/**
+ * Creates `Clock.busyMs`. An interval counts by the event loop's utilization, or by the used share of the process's CPU quota if that
+ * is larger: a throttled process can appear to be waiting for input.
+ */
+export function busyClock(): (() => number) | undefined {
+  if (!isMeasured) return undefined
+  const read = (): { readonly atMs: number; readonly loopMs: number; readonly cpuMs: number } => {
+    const { user, system } = process.cpuUsage()
+    return { atMs: performance.now(), loopMs: performance.eventLoopUtilization().active, cpuMs: (user + system) / 1_000 }
+  }
+  let before = read()
+  let quota = { cores: Infinity, atMs: -Infinity }
+  let busyMs = 0
+  return () => {
+    const now = read()
+    const [passedMs, cpuMs] = [now.atMs - before.atMs, now.cpuMs - before.cpuMs]
+    if (now.atMs - quota.atMs >= quotaMs && cpuMs > idleShareMax * passedMs) quota = { cores: usableCores(), atMs: now.atMs }
+    busyMs += Math.max(now.loopMs - before.loopMs, cpuMs / quota.cores)
+    before = now
+    return busyMs
+  }
+}

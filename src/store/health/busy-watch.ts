@@ -1,0 +1,35 @@
+import type { Clock } from '../../common/env.js'
+import { busyPercentMin } from '../../wire/schedule-messages.js'
+
+/** As long as the average of a region's requests, which PD compares it with. */
+const windowSeconds = 5
+/** A store that has become busy reports every second for this long, so that it gets PD's operators without delay. */
+const eagerSeconds = 15
+/** It does so again only after it was below this percentage. */
+const calmPercent = 50
+
+/** How busy the event loop has been in the last seconds. */
+export class BusyWatch {
+  /** From 1 to 100; undefined if the clock does not measure it. */
+  percent: number | undefined
+  /** Whether several of the last seconds were busy. Whatever the store timed in them includes waiting for the event loop. */
+  wasBusy = false
+  readonly #marks: { readonly atMs: number; readonly busyMs: number }[] = []
+  #busySeconds = 0
+
+  /** Call it once a second. @returns whether PD should be informed before the next heartbeat */
+  endSecond(clock: Clock): boolean {
+    if (clock.busyMs === undefined) return false
+    const last = { atMs: clock.monotonicMs(), busyMs: clock.busyMs() }
+    if (this.#marks.push(last) > windowSeconds + 1) this.#marks.shift()
+    const first = this.#marks[0]!
+    // The work of starting up must not count as a full window of load.
+    const share = (last.busyMs - first.busyMs) / Math.max(1_000 * windowSeconds, last.atMs - first.atMs)
+    this.percent = Math.max(1, Math.min(100, Math.round(100 * share)))
+    const busySeconds = this.#marks.slice(1).filter((mark, at) =>
+      100 * (mark.busyMs - this.#marks[at]!.busyMs) >= busyPercentMin * (mark.atMs - this.#marks[at]!.atMs))
+    this.wasBusy = busySeconds.length > 1
+    if (this.percent < calmPercent) this.#busySeconds = 0
+    return this.percent >= busyPercentMin && ++this.#busySeconds <= eagerSeconds
+  }
+}

@@ -1,0 +1,129 @@
+/** PD spreads the load of busy stores. The stores are modelled, and slow: each serves 3,000 reads or 650 writes a second. */
+import t from 'tap'
+import { ModelLoad } from '../../../src/sim/pd-model/model-load.js'
+import type { ModelClients } from '../../../src/sim/pd-model/model-load.js'
+import { keysEnd } from '../../../src/sim/pd-model/model-region.js'
+import { evenly } from '../../../src/sim/pd-model/model.js'
+import { isLong, rounds } from '../../long.js'
+import { mib, minute, Model } from '../model-kit.js'
+
+const uniform = (from = 0, to = 1): ModelClients['keyAt'] => share => 1 + Math.floor((keysEnd - 2) * (from + share * (to - from)))
+const reads = { keyAt: uniform(), writeShare: 0 }
+const writes = { keyAt: uniform(), writeShare: 1 }
+/** What one store can serve if it has a fair share of leaders and followers. */
+const perStore = { reads: 3_000, writes: 3_000 / (3 + 2 * 0.8) }
+/** Longer than a cooldown and a measurement. */
+const watchedMs = rounds(100_000, 10 * minute)
+
+/** Each zone stands for a node. @param regions  they start on the first three stores, unless there is one for each store */
+function cluster(zones: string, regions = 1, config = {}): { readonly model: Model; readonly load: ModelLoad } {
+  const model = new Model(zones.split(''), config)
+  model.fill(regions, regions < zones.length ? () => model.first.slice(0, 3) : evenly(model.first), 16 * mib)
+  const load = new ModelLoad(model)
+  model.run(11_000)
+  return { model, load }
+}
+
+const changesIn = (model: Model, ms: number): readonly number[] => {
+  const regions = model.regions.length
+  return [model.movesIn(ms).length, model.regions.length - regions]
+}
+
+for (const [name, clients] of Object.entries({ reads, writes })) {
+  for (const zones of isLong || clients === writes ? ['abc', 'abcabcabcabc'] : ['abc']) {
+    t.test(`${name} of one region use ${zones.length} stores within a minute, and then nothing moves`, async t => {
+      const { model, load } = cluster(zones)
+      load.clients = [clients]
+      model.run(minute)
+      const share = load.rates[0]! / zones.length / perStore[name as keyof typeof perStore]
+      t.ok(share > 0.85, `${share} of the ideal rate`)
+      model.run(rounds(1, 2) * minute)
+      t.ok(model.regions.length <= 2 * zones.length, `${model.regions.length} regions`)
+      t.ok(model.regions.every(region => new Set(region.peers.map(peer => model.groups.storeOf(peer).labels.zone)).size === 3))
+      t.same(changesIn(model, watchedMs), [0, 0])
+    })
+  }
+}
+
+t.test('skewed keys are divided by their load', async t => {
+  const { model, load } = cluster('abcabc')
+  load.clients = [{ keyAt: share => uniform()(share ** 3, 0), writeShare: 0 }]
+  model.run(minute)
+  t.ok(load.rates[0]! > 0.85 * 6 * perStore.reads, `${load.rates[0]} requests/s`)
+})
+
+t.test('a node that joins a saturated cluster gets its share', async t => {
+  const { model, load } = cluster('abcabc')
+  load.clients = [writes]
+  model.run(minute)
+  for (const zone of 'dd') model.addStore({ zone })
+  model.run(1.5 * minute)
+  t.ok(load.rates[0]! > 0.85 * 8 * perStore.writes, `${load.rates[0]} requests/s`)
+})
+
+t.test('a store that must hold every region leads less, and so does a slow one', async t => {
+  const { model, load } = cluster('abcbc')
+  load.clients = [writes]
+  model.run(3 * minute)
+  t.ok(load.rates[0]! > 0.85 * 5 * perStore.writes, `${load.rates[0]} requests/s`)
+  const slow = cluster('abc')
+  slow.load.capacityOf = store => store === slow.model.first[1] ? 1_000 : 3_000
+  slow.load.clients = [reads]
+  slow.model.run(4 * minute)
+  t.ok(slow.load.rates[0]! > 0.8 * 7_000, `${slow.load.rates[0]} requests/s`)
+  t.same(changesIn(slow.model, watchedMs), [0, 0])
+})
+
+t.test('one hot key and appends are neither split nor passed around', async t => {
+  for (const keyAt of [() => 7_000, (share: number, nowMs: number) => nowMs + Math.floor(1_000 * share)]) {
+    const { model, load } = cluster('abcabc')
+    load.clients = [{ keyAt, writeShare: 1 }]
+    t.same(changesIn(model, watchedMs), [0, 0])
+  }
+})
+
+t.test('a hot key is parted from the load around it, once', async t => {
+  const { model, load } = cluster('abcabc')
+  load.clients = [{ keyAt: share => uniform()(share < 0.3 ? share : share < 0.7 ? 0.3 : share, 0), writeShare: 0 }]
+  model.run(3 * minute)
+  t.ok(load.rates[0]! > 0.8 * perStore.reads / 0.4, `${load.rates[0]} requests/s`)
+  t.same(changesIn(model, watchedMs), [0, 0])
+})
+
+t.test('an evenly saturated cluster is left alone, even if its requests differ in cost', async t => {
+  const { model, load } = cluster('abc', 3)
+  load.clients = [1, 3, 20].map((cost, at) => ({ keyAt: uniform(at / 3 + 0.01, (at + 1) / 3 - 0.01), writeShare: 0, cost }))
+  t.same(changesIn(model, watchedMs), [0, 0])
+})
+
+t.test('nothing happens for a short burst, for a store that is not busy, or while the scheduler is paused', async t => {
+  const { model, load } = cluster('abc')
+  load.clients = [reads]
+  model.run(6_000)
+  load.clients = [{ ...reads, rateMax: 1_000 }]
+  t.same(changesIn(model, minute), [0, 0])
+  model.steer('pause', 'balance-hot-region')
+  load.clients = [reads]
+  t.same(changesIn(model, minute), [0, 0])
+  t.equal(model.regions.length, 1)
+})
+
+t.test('leaders stay where the placement rules want them', async t => {
+  const { model, load } = cluster('abcabc')
+  model.setRules(['leader', 1, 'a'], ['follower', 2, 'b', 'c'])
+  load.clients = [reads]
+  model.run(2 * minute)
+  t.same(model.stores.map(store => Math.round(store.requests / perStore.reads)), [1, 0, 0, 1, 0, 0])
+  t.equal(model.regions.length, 2)
+})
+
+t.test('the parts are merged only after the load has ended', async t => {
+  const { model, load } = cluster('abcabc', 1, { splitMergeIntervalMs: minute })
+  load.capacityOf = () => 300
+  load.clients = [{ ...reads, rateMax: 400 }]
+  model.run(minute)
+  t.equal(model.stores.filter(store => store.requests > 0).length, 6)
+  t.same(changesIn(model, watchedMs), [0, 0])
+  load.clients = []
+  t.ok(model.until('the regions are merged', () => model.regions.length === 1, 5 * minute))
+})
