@@ -1,6 +1,7 @@
 // Load on one etcd over gRPC: just as much of HTTP/2 (RFC 9113) and HPACK (RFC 7541) as one kind of client needs. Its
 // header block is constant, answers' headers are not decoded: an answer without a message is an error (gRPC "trailers
 // only"). A template is a gRPC message with its 5-byte prefix; `path` names the method. How to call it: load-core.h.
+// With `streaming`, a connection has one stream with one small request in flight, as on PD's Tso method.
 #include "load-core.h"
 
 enum { kData = 0, kHeaders = 1, kReset = 3, kSettings = 4, kPing = 6, kGoAway = 7, kWindowUpdate = 8 };
@@ -78,6 +79,15 @@ static int queueRequest(Connection *c, uint32_t slot, const Template *t) {
   Http2 *h = c->protocol;
   if (t->length > 65535) refuse("a request is larger than the window of a stream");
   if (h->sendWindow < (int64_t)t->length) return 0;
+  if (plan.streaming) {
+    if (h->nextStream == 1) appendFrame(c, kHeaders, kEndHeaders, 1, h->block, headerBlock(h->block, authority, t->path));
+    h->nextStream = 3;
+    h->slotOf[0] = (uint16_t)slot;
+    h->sendWindow -= (int64_t)t->length;
+    c->slots[slot].protocol = 1;
+    appendFrame(c, kData, 0, 1, t->bytes, t->length);
+    return 1;
+  }
   uint32_t stream = h->nextStream;
   if (h->slotOf[(stream >> 1) % kRing] != kNoSlot) refuse("an answer is missing since 65,536 requests");
   h->nextStream += 2;
@@ -112,7 +122,7 @@ static void takeFrame(Connection *c, int type, int flags, uint32_t stream, const
       h->unrenewed = 0;
     }
   }
-  if ((type == kData || type == kHeaders) && (flags & kEndStream)) finishStream(c, stream, NULL);
+  if (((type == kData || type == kHeaders) && (flags & kEndStream)) || (type == kData && plan.streaming)) finishStream(c, stream, NULL);
   else if (type == kReset) finishStream(c, stream, "the stream was reset");
   else if (type == kSettings && !(flags & kAck)) appendFrame(c, kSettings, kAck, 0, "", 0);
   else if (type == kPing && !(flags & kAck)) appendFrame(c, kPing, kAck, 0, body, length);

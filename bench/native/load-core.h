@@ -8,7 +8,7 @@
 //   rate R                                      operations a second that arrive whether or not earlier ones are done; 0: closed loop
 //   keys K | theta T | seed S                   draws 0..K-1, zipf with exponent T, 0: uniform
 //   records R                                   numbers wrap around here
-//   hello FILE | path TEXT                      what the protocol needs beside
+//   hello FILE | path TEXT | streaming 1        what the protocol needs beside
 //   latencies FILE                              gets one u32 (microseconds, little-endian) an answered operation
 //   template SHARE ANSWER_MIN DIGITS FILE OFFSET+DELTA...   a request; at each offset stand the decimal digits of a key,
 //                                               which becomes the drawn one plus DELTA. An answer with a body below
@@ -70,7 +70,7 @@ typedef struct {
 
 static struct {
   double seconds, rate, theta;
-  long connections, window, keys, records;
+  long connections, window, keys, records, streaming;
   uint64_t seed;
   uint8_t *hello;
   size_t helloBytes;
@@ -165,6 +165,7 @@ static void readPlanLine(char *line) {
   else if (!strcmp(line, "theta")) plan.theta = atof(rest);
   else if (!strcmp(line, "connections")) plan.connections = atol(rest);
   else if (!strcmp(line, "window")) plan.window = atol(rest);
+  else if (!strcmp(line, "streaming")) plan.streaming = atol(rest);
   else if (!strcmp(line, "keys")) plan.keys = atol(rest);
   else if (!strcmp(line, "records")) plan.records = atol(rest);
   else if (!strcmp(line, "seed")) plan.seed = strtoull(rest, NULL, 10);

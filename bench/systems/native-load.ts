@@ -42,6 +42,8 @@ export interface NativePlan {
   readonly theta: number
   readonly seed: number
   readonly hello?: Uint8Array
+  /** gRPC with a window of 1: each connection sends all its requests on one stream. */
+  readonly isStreaming?: boolean
   readonly templates: readonly NativeTemplate[]
 }
 
@@ -84,6 +86,7 @@ function writePlan(plan: NativePlan, folder: string): string {
   }
   const lines = [`seconds ${plan.seconds}`, `connections ${plan.connections}`, `window ${plan.window}`, `rate ${plan.rate}`,
     `keys ${plan.keys}`, `records ${plan.records}`, `theta ${plan.theta}`, `seed ${plan.seed}`, `latencies ${join(folder, 'latencies')}`]
+  if (plan.isStreaming === true) lines.push('streaming 1')
   if (plan.hello) lines.push(`hello ${file('hello', plan.hello)}`)
   plan.templates.forEach((template, at) => {
     const places = template.keys.map(key => `${key.at}+${key.delta}`).join(' ')

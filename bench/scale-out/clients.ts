@@ -1,0 +1,67 @@
+import { fork, type ChildProcess } from 'node:child_process'
+import { fileURLToPath } from 'node:url'
+import { BenchError } from '../harness/figures.js'
+import type { RowName } from './rows.js'
+
+export interface LoadJob {
+  readonly row: RowName
+  readonly keyspace: number
+  readonly records: number
+  readonly inFlight: number
+}
+
+export type LoadCommand = { readonly kind: 'fill' | 'start'; readonly job: LoadJob } | { readonly kind: 'stop' | 'count' }
+
+/** Operations since the clients started. */
+export interface LoadCounts {
+  readonly done: number
+  readonly failed: number
+  readonly firstError: string | undefined
+  /** Since the previous command; the highest of the processes. */
+  readonly p99Ms: number
+}
+
+const program = fileURLToPath(new URL('./load-main.js', import.meta.url))
+
+/** The client processes of one cluster. They take one command at a time. */
+export class Clients {
+  readonly #children: readonly ChildProcess[]
+
+  constructor(pd: string, count: number, seed: number, valueBytes: number) {
+    this.#children = Array.from({ length: count }, (_, at) =>
+      fork(program, [pd, String(seed + at), String(valueBytes)], { stdio: ['ignore', 'inherit', 'inherit', 'ipc'] }))
+  }
+
+  get pids(): readonly number[] { return this.#children.flatMap(child => child.pid ?? []) }
+
+  async fill(job: LoadJob): Promise<void> { await send(this.#children[0]!, { kind: 'fill', job }) }
+  async start(job: LoadJob): Promise<void> {
+    await this.#toAll({ kind: 'start', job: { ...job, inFlight: Math.ceil(job.inFlight / this.#children.length) } })
+  }
+
+  /** Resolves when no operation is in flight. */
+  stop(): Promise<LoadCounts> { return this.#toAll({ kind: 'stop' }) }
+  count(): Promise<LoadCounts> { return this.#toAll({ kind: 'count' }) }
+  close(): void { for (const child of this.#children) child.kill('SIGKILL') }
+
+  async #toAll(command: LoadCommand): Promise<LoadCounts> {
+    const all = await Promise.all(this.#children.map(child => send(child, command)))
+    return all.reduce((sum, one) => ({
+      done: sum.done + one.done, failed: sum.failed + one.failed, firstError: sum.firstError ?? one.firstError,
+      p99Ms: Math.max(sum.p99Ms, one.p99Ms),
+    }))
+  }
+}
+
+function send(child: ChildProcess, command: LoadCommand): Promise<LoadCounts> {
+  return new Promise((resolve, reject) => {
+    const onExit = (): void => { reject(new BenchError(`a client process exited with ${child.exitCode ?? child.signalCode}`)) }
+    if (!child.connected) return onExit()
+    child.once('exit', onExit).once('message', response => {
+      child.off('exit', onExit)
+      if (typeof response === 'string') reject(new BenchError(`a client failed: ${response}`))
+      else resolve(response as LoadCounts)
+    })
+    child.send(command)
+  })
+}

@@ -1,0 +1,151 @@
+/** Limits each of some processes, with all its threads, to a share of a core. */
+import { spawnSync } from 'node:child_process'
+import { existsSync, mkdirSync, readdirSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { cgroupFolders, textOf } from '../../src/server/process/cgroups.js'
+import { BenchError } from '../harness/figures.js'
+
+export interface CpuCaps {
+  /** For the report. */
+  readonly method: string
+  /** @param share  of a core, for each process; undefined lifts their caps */
+  set(pids: readonly number[], share: number | undefined): void
+  /** Call it after the processes have exited. */
+  close(): void
+}
+
+/** A throttled process waits for the end of the period, so it is short. The kernel's smallest quota is 1 ms. */
+const periodUsMin = 50_000
+const quotaUsMin = 1_000
+const removal = { tries: 300, pauseMs: 10 }
+/** With signals: how often the event loop's CPU time is read, after how many reads the other threads' is, and what a process may save. */
+const signals = { lookMs: 5, allThreadsEvery: 20, savedMsMax: 4 }
+
+const schedstatMs = (path: string): number => (parseInt(textOf(path)) || 0) / 1e6
+export const eventLoopCpuMs = (pid: number): number => schedstatMs(`/proc/${pid}/schedstat`)
+
+/** The CPU time of a process's living threads, which is more precise than /proc/PID/stat. 0 if the process has exited. */
+export function processCpuMs(pid: number): number {
+  const threads = existsSync(`/proc/${pid}`) ? readdirSync(`/proc/${pid}/task`) : []
+  return threads.reduce((sum, thread) => sum + schedstatMs(`/proc/${pid}/task/${thread}/schedstat`), 0)
+}
+
+/**
+ * Keeps each process on one of the cores that this process may use, in turn. The kernel hands a small quota to one core at a time, so
+ * a thread on another core could wait for many periods. Does nothing without `taskset`.
+ */
+export function pinToCores(pids: readonly number[], first: number): void {
+  const cores = (/^Cpus_allowed_list:\s*(\S+)/m.exec(textOf('/proc/self/status'))?.[1] ?? '').split(',').flatMap(span => {
+    const [from = 0, to = from] = span.split('-').map(Number)
+    return Array.from({ length: to - from + 1 }, (_, at) => from + at)
+  })
+  for (const [at, pid] of pids.entries()) spawnSync('taskset', ['-a', '-p', '-c', String(cores[(first + at) % cores.length]), String(pid)])
+}
+
+/**
+ * @param leastShare  the smallest cap that will be set
+ * @param wanted  undefined: cgroups where this process may create them, else signals
+ */
+export function openCpuCaps(leastShare: number, wanted: 'cgroup' | 'signals' | undefined, root = '/'): CpuCaps {
+  const groups = wanted === 'signals' ? undefined : cgroupCaps(leastShare, root)
+  if (groups === undefined && wanted === 'cgroup') {
+    throw new BenchError('cannot create a cgroup with the cpu controller below this process\'s own; use --cap-with signals')
+  }
+  return groups ?? signalCaps()
+}
+
+/** Creates one child of this process's cgroup for each process. It changes no existing group. */
+function cgroupCaps(leastShare: number, root: string): CpuCaps | undefined {
+  const folders = cgroupFolders('cpu', root)
+  const v1 = folders.findLast(folder => existsSync(join(folder, 'cpu.cfs_quota_us')))
+  const v2 = folders.slice(-1).find(folder => textOf(join(folder, 'cgroup.subtree_control')).split(/\s/).includes('cpu'))
+  const parent = v1 ?? v2
+  if (parent === undefined) return undefined
+  const folderOf = (pid: number): string => join(parent, `karst-bench-${process.pid}-${pid}`)
+  try {
+    mkdirSync(folderOf(0))
+    rmdirSync(folderOf(0))
+  } catch {
+    return undefined
+  }
+  const periodUs = Math.max(periodUsMin, Math.ceil(quotaUsMin / leastShare))
+  const created = new Set<string>()
+  const close = (): void => {
+    process.off('exit', close)
+    for (const folder of created) removeGroup(folder)
+    created.clear()
+  }
+  process.on('exit', close)
+  return {
+    method: `cgroup v${v1 === undefined ? 2 : 1}, a period of ${periodUs / 1_000} ms`, close,
+    set(pids, share) {
+      const quotaUs = share === undefined ? undefined : Math.round(share * periodUs)
+      for (const pid of pids) {
+        const write = (name: string, value: number | string): void => { writeFileSync(join(folderOf(pid), name), String(value)) }
+        if (!created.has(folderOf(pid))) {
+          mkdirSync(folderOf(pid))
+          created.add(folderOf(pid))
+          if (v1 !== undefined) write('cpu.cfs_period_us', periodUs)
+          write('cgroup.procs', pid)
+        }
+        if (v1 !== undefined) write('cpu.cfs_quota_us', quotaUs ?? -1)
+        else write('cpu.max', `${quotaUs ?? 'max'} ${periodUs}`)
+      }
+    },
+  }
+}
+
+/** A group stays busy until its killed process has exited. This blocks, because it also runs while this process exits. */
+function removeGroup(folder: string): void {
+  for (let left = removal.tries; existsSync(folder); left--) {
+    try {
+      rmdirSync(folder)
+    } catch (error) {
+      if (left === 0) return void process.stderr.write(`karst: cannot remove ${folder}: ${(error as Error).message}\n`)
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, removal.pauseMs)
+    }
+  }
+}
+
+/** Stops a process with SIGSTOP while it is over its share. */
+function signalCaps(): CpuCaps {
+  const accounts = new Map<number, { readonly share: number; allowedMs: number; othersMs: number; isStopped: boolean }>()
+  const send = (pid: number, signal: NodeJS.Signals): void => { if (existsSync(`/proc/${pid}`)) process.kill(pid, signal) }
+  let [lookedAtMs, looks] = [performance.now(), 0]
+  const timer = setInterval(() => {
+    const passedMs = performance.now() - lookedAtMs
+    lookedAtMs += passedMs
+    looks++
+    for (const [pid, account] of accounts) {
+      const { share } = account
+      const loopMs = eventLoopCpuMs(pid)
+      if ((looks + pid) % signals.allThreadsEvery === 0) account.othersMs = Math.max(account.othersMs, processCpuMs(pid) - loopMs)
+      const usedMs = loopMs + account.othersMs
+      account.allowedMs = Math.min(account.allowedMs + share * passedMs, usedMs + signals.savedMsMax + share * passedMs)
+      const isOver = usedMs > account.allowedMs
+      if (isOver !== account.isStopped) send(pid, isOver ? 'SIGSTOP' : 'SIGCONT')
+      account.isStopped = isOver
+    }
+  }, signals.lookMs).unref()
+  const set: CpuCaps['set'] = (pids, share) => {
+    for (const pid of pids) {
+      if (accounts.delete(pid)) send(pid, 'SIGCONT')
+      const usedMs = processCpuMs(pid)
+      if (share !== undefined) accounts.set(pid, { share, allowedMs: usedMs, othersMs: usedMs - eventLoopCpuMs(pid), isStopped: false })
+    }
+  }
+  return {
+    method: 'SIGSTOP and SIGCONT', set,
+    close() {
+      clearInterval(timer)
+      set([...accounts.keys()], undefined)
+    },
+  }
+}
+
+/** Cumulative ticks of all cores: those in which a core had nothing to run, and all. */
+export function machineTicks(): { readonly idle: number; readonly all: number } {
+  const [user = 0, nice = 0, system = 0, idle = 0, iowait = 0, irq = 0, softirq = 0, steal = 0] =
+    readFileSync('/proc/stat', 'latin1').split('\n', 1)[0]!.split(/\s+/).slice(1).map(Number)
+  return { idle: idle + iowait, all: user + nice + system + idle + iowait + irq + softirq + steal }
+}

@@ -1,0 +1,99 @@
+/** The parts of `karst bench scale-out` besides its table. */
+import { setTimeout as sleep } from 'node:timers/promises'
+import { textOf } from '../../src/server/process/cgroups.js'
+import { BenchError, median } from '../harness/figures.js'
+import { runNative } from '../systems/native-load.js'
+import { bytesField, frame, message, numberField } from '../systems/protobuf.js'
+import { processCpuMs } from './cpu-caps.js'
+import type { NodeCluster } from './node-cluster.js'
+
+export interface IdleCost {
+  /** Medians over the stores. PSS divides each shared page, such as Node's code, among the processes that map it. */
+  readonly rssMib: number
+  readonly pssMib: number
+  readonly cpuPercent: number
+}
+
+/** A new store sends frequent heartbeats for five seconds, and its regions hibernate after five. */
+const idle = { waitSeconds: 8, seconds: 10 }
+
+export async function idleCost({ storePids }: NodeCluster, signal: AbortSignal): Promise<IdleCost> {
+  await sleep(1_000 * idle.waitSeconds, undefined, { signal })
+  const before = storePids.map(processCpuMs)
+  await sleep(1_000 * idle.seconds, undefined, { signal })
+  const cpuPercent = median(storePids.map((pid, at) => (processCpuMs(pid) - before[at]!) / idle.seconds / 10))
+  const mibOf = (name: string): number =>
+    median(storePids.map(pid => Number(new RegExp(`^${name}:\\s+(\\d+) kB`, 'm').exec(textOf(`/proc/${pid}/smaps_rollup`))?.[1]) / 1_024))
+  return { rssMib: mibOf('Rss'), pssMib: mibOf('Pss'), cpuPercent }
+}
+
+export interface Growth {
+  readonly stores: readonly [before: number, after: number]
+  /** Operations per second: before, in the worst window afterwards, and in the last. */
+  readonly before: number
+  readonly lowest: number
+  readonly after: number
+  /** From the node's start to the end of the first window that had half of the possible gain; undefined if none had. */
+  readonly seconds: number | undefined
+  /** Operations in each second from the node's start. */
+  readonly rates: readonly number[]
+}
+
+const growth = { windowSeconds: 5, secondsMax: 120, warmUpSeconds: 15, afterSeconds: 10 }
+
+/** Adds a node to a cluster that is under load. @param cap  limits the new stores: first while they warm up, then like the others */
+export async function addNode(cluster: NodeCluster, cap: (pids: readonly number[], isWarm: boolean) => void, signal: AbortSignal):
+Promise<Growth> {
+  const marks: { readonly done: number; readonly atMs: number }[] = []
+  const mark = async (): Promise<void> => {
+    await sleep(1_000, undefined, { signal })
+    marks.push({ done: (await cluster.clients.count()).done, atMs: performance.now() })
+  }
+  const rateOf = (seconds: number): number => {
+    const [first, last] = [marks.at(-1 - seconds)!, marks.at(-1)!]
+    return 1_000 * (last.done - first.done) / (last.atMs - first.atMs)
+  }
+  while (marks.length <= growth.windowSeconds) await mark()
+  const [before, storesBefore, startedMs] = [rateOf(growth.windowSeconds), cluster.stores.length, performance.now()]
+  const pids = (await cluster.addNode()).map(store => store.pid)
+  cap(pids, false)
+  const higher = before * (1 + cluster.stores.length / storesBefore) / 2
+  const rates: number[] = []
+  let [lowest, passed] = [Infinity, 0]
+  let seconds: number | undefined
+  while (passed < (seconds === undefined ? growth.secondsMax : seconds + growth.warmUpSeconds)) {
+    await mark()
+    passed = (performance.now() - startedMs) / 1_000
+    rates.push(Math.round(rateOf(1)))
+    lowest = Math.min(lowest, rateOf(growth.windowSeconds))
+    if (rateOf(growth.windowSeconds) >= higher) seconds ??= passed
+  }
+  cap(pids, true)
+  for (let left = growth.afterSeconds; left > 0; left--) await mark()
+  return { stores: [storesBefore, cluster.stores.length], before, lowest, after: rateOf(growth.windowSeconds), seconds, rates }
+}
+
+export interface TsoCeiling {
+  readonly streams: number
+  readonly requestsPerSecond: number
+  readonly p99Ms: number
+  /** PD's CPU time as a share of a core. */
+  readonly pdShare: number
+}
+
+const tso = { streams: 64, warmUpSeconds: 2, seconds: 3, responseBytesMin: 20 }
+
+/** Each stream has a connection of its own and one request for one timestamp in flight, like a client that has nothing to batch. */
+export async function tsoCeiling({ pdAddress, pdPid, admin }: NodeCluster, signal: AbortSignal): Promise<TsoCeiling> {
+  const bytes = frame(message(bytesField(1, numberField(1, admin.connection.pd.clusterId)), numberField(2, 1)))
+  const template = { share: 1, answerMin: tso.responseBytesMin, bytes, digits: 0, keys: [], values: { bytes: 0, at: [] }, path: '/pdpb.PD/Tso' }
+  const run = (seconds: number): ReturnType<typeof runNative> => runNative({
+    program: 'etcd', address: pdAddress, connections: tso.streams, window: 1, seconds, rate: 0, keys: 1, records: 1, theta: 0, seed: 1,
+    isStreaming: true, templates: [template],
+  }, signal)
+  await run(tso.warmUpSeconds)
+  const beforeMs = processCpuMs(pdPid)
+  const { perSecond, p99, seconds, failed, firstError } = await run(tso.seconds)
+  if (failed > 0) throw new BenchError(`${failed} timestamp requests failed: ${firstError ?? ''}`)
+  return { streams: tso.streams, requestsPerSecond: perSecond, p99Ms: p99, pdShare: (processCpuMs(pdPid) - beforeMs) / seconds / 1_000 }
+}

@@ -1,0 +1,73 @@
+/** A client process of `karst bench scale-out`. Its load runs until it is stopped, and can be read meanwhile. */
+import { build } from 'hdr-histogram-js'
+import type { KarstClient } from '../../src/client/client.js'
+import { openConnection } from '../../src/server/connection.js'
+import { commandTls } from '../../src/server/network/command-tls.js'
+import { noLog } from '../../src/server/process/logging.js'
+import { inParallel } from '../harness/processes.js'
+import { clientTarget, valueMaker } from '../systems/client-target.js'
+import { keyOf } from '../workloads/workloads.js'
+import type { LoadCommand, LoadCounts, LoadJob } from './clients.js'
+import { workloadOf } from './rows.js'
+
+const [pd = '', seed = '1', valueBytes = '256'] = process.argv.slice(2)
+const fill = { batchKeys: 200, lanes: 4 }
+const makeValue = valueMaker(Number(valueBytes), 'scale-out', Number(seed))
+const clients = new Map<number, KarstClient>()
+const latenciesUs = build({ numberOfSignificantValueDigits: 2 })
+const counts: { done: number; failed: number; firstError: string | undefined } = { done: 0, failed: 0, firstError: undefined }
+const load = { isRunning: false, lanes: [] as Promise<void>[] }
+let jobs = 0
+
+function clientOf(keyspace: number): KarstClient {
+  const client = clients.get(keyspace) ?? openConnection({ name: 'bench', log: noLog, pdAddresses: [pd], keyspace, tls: commandTls() }).client
+  clients.set(keyspace, client)
+  return client
+}
+
+async function writeRecords({ row, keyspace, records }: LoadJob): Promise<void> {
+  const target = clientTarget(clientOf(keyspace), makeValue)
+  await inParallel(Math.ceil(records / fill.batchKeys), fill.lanes, async batch => {
+    const first = batch * fill.batchKeys
+    const keys = Array.from({ length: Math.min(fill.batchKeys, records - first) }, (_, at) => keyOf(first + at))
+    await target.run(row === 'txn' ? { kind: 'txn', does: 'write', keys } : { kind: 'batchPut', keys })
+  })
+}
+
+/** While a load runs, this raises its number of requests in flight. */
+function start({ row, keyspace, records, inFlight }: LoadJob): void {
+  const target = clientTarget(clientOf(keyspace), makeValue)
+  const next = workloadOf(row).make({ records, seed: 1_000 * Number(seed) + jobs++, theta: 0, batchKeys: 1, scanRows: 1 })
+  load.isRunning = true
+  load.lanes.push(...Array.from({ length: inFlight - load.lanes.length }, async () => {
+    while (load.isRunning) {
+      const startedMs = performance.now()
+      try {
+        await target.run(next())
+        counts.done++
+        latenciesUs.recordValue(Math.ceil(1_000 * (performance.now() - startedMs)))
+      } catch (error) {
+        counts.failed++
+        counts.firstError ??= String(error)
+      }
+    }
+  }))
+}
+
+async function obey(command: LoadCommand): Promise<LoadCounts> {
+  if (command.kind === 'fill') await writeRecords(command.job)
+  if (command.kind === 'start') start(command.job)
+  if (command.kind === 'stop') {
+    load.isRunning = false
+    await Promise.all(load.lanes.splice(0))
+  }
+  const p99Ms = latenciesUs.getValueAtPercentile(99) / 1_000
+  latenciesUs.reset()
+  return { ...counts, p99Ms }
+}
+
+process.on('SIGINT', () => {}) // The benchmark stops this process; Ctrl-C reaches the whole group.
+process.on('disconnect', () => { process.exit(0) })
+process.on('message', (command: LoadCommand) => {
+  obey(command).then(now => process.send?.(now), (error: unknown) => process.send?.(String(error)))
+})

@@ -1,0 +1,104 @@
+/** Observations of a cluster under load. */
+import { setTimeout as sleep } from 'node:timers/promises'
+import { BenchError, metric } from '../harness/figures.js'
+import type { LoadJob } from './clients.js'
+import { eventLoopCpuMs, machineTicks, processCpuMs } from './cpu-caps.js'
+import type { NodeCluster } from './node-cluster.js'
+
+/** What a cluster did in one window of time. */
+export interface Window {
+  readonly perSecond: number
+  readonly p99Ms: number
+  /** Each store's CPU time as a share of its cap; without caps, its event loop's as a share of a core. */
+  readonly storeShares: readonly number[]
+  /** The share of all cores' time that was idle. */
+  readonly idleShare: number
+  /** Per operation. */
+  readonly storeCpuUs: number
+  readonly pdCpuUs: number
+  readonly clientCpuUs: number
+  readonly requests: number
+  readonly raftMessages: number
+  readonly raftFrames: number
+  readonly syncs: number
+}
+
+const counters = {
+  requests: 'transport_requests_total', raftMessages: 'raft_messages_sent_total', raftFrames: 'transport_raft_frames_sent_total',
+  syncs: 'raft_log_syncs_total',
+} as const
+type Counter = keyof typeof counters
+
+const sumOf = (values: readonly number[]): number => values.reduce((sum, value) => sum + value, 0)
+
+async function readCounters({ stores, clients }: NodeCluster): Promise<{ readonly done: number; readonly of: (name: Counter) => number }> {
+  const pages = await Promise.all(stores.map(async store => await (await fetch(`http://${store.statusAddress}/metrics`)).text()))
+  const of = (name: Counter): number => sumOf(pages.map(page => metric(page, `karst_${counters[name]}`, '') ?? NaN))
+  return { done: (await clients.count()).done, of }
+}
+
+/** Reading /metrics costs the stores CPU time, so it happens outside the time in which the rate is measured. */
+export async function measure(cluster: NodeCluster, seconds: number, cap: number | undefined, signal: AbortSignal): Promise<Window> {
+  const { clients, storePids, pdPid } = cluster
+  const read = async () => ({
+    ...await clients.count(), atMs: performance.now(), ticks: machineTicks(), storesMs: storePids.map(processCpuMs),
+    loopsMs: storePids.map(eventLoopCpuMs), pdMs: processCpuMs(pdPid), clientsMs: sumOf(clients.pids.map(processCpuMs)),
+  })
+  const first = await readCounters(cluster)
+  await sleep(500, undefined, { signal })
+  const before = await read()
+  await sleep(1_000 * seconds, undefined, { signal })
+  const after = await read()
+  const last = await readCounters(cluster)
+  const [done, ms] = [after.done - before.done, after.atMs - before.atMs]
+  if (done === 0) throw new BenchError(`no operation completed in ${seconds} s: ${after.firstError ?? 'none failed either'}`)
+  const usedMs = (of: 'storesMs' | 'loopsMs'): number[] => after[of].map((total, at) => total - before[of][at]!)
+  const each = (name: Counter): number => (last.of(name) - first.of(name)) / (last.done - first.done)
+  return {
+    perSecond: 1_000 * done / ms, p99Ms: after.p99Ms,
+    storeShares: usedMs(cap === undefined ? 'loopsMs' : 'storesMs').map(used => used / ms / (cap ?? 1)),
+    idleShare: (after.ticks.idle - before.ticks.idle) / (after.ticks.all - before.ticks.all),
+    storeCpuUs: 1_000 * sumOf(usedMs('storesMs')) / done, pdCpuUs: 1_000 * (after.pdMs - before.pdMs) / done,
+    clientCpuUs: 1_000 * (after.clientsMs - before.clientsMs) / done,
+    requests: each('requests'), raftMessages: each('raftMessages'), raftFrames: each('raftFrames'), syncs: each('syncs'),
+  }
+}
+
+const placementSecondsMax = 90
+/** Hot regions are reported with the stores' heartbeats, so until then PD may still list those of the previous load. */
+const reportSeconds = 6
+
+/** The regions under load, and the requests per second that each store leads. */
+export async function placementOf(cluster: NodeCluster): Promise<{ readonly regions: number; readonly requests: readonly number[] }> {
+  const hot = await cluster.admin.connection.pd.getHotRegions()
+  const requests = cluster.stores.map(({ storeId }) => sumOf(hot.filter(one => one.storeId === storeId).map(one => one.reads + one.writes)))
+  return { regions: hot.length, requests }
+}
+
+/**
+ * Starts the load, and waits until every store leads half the mean load or more. The requests in flight grow with the number of stores
+ * that serve them, because one store would take too long to respond to all.
+ * @returns the seconds that this took; undefined if it did not happen
+ */
+export async function spreadLoad(cluster: NodeCluster, job: LoadJob, signal: AbortSignal): Promise<number | undefined> {
+  const loadFor = (stores: number): Promise<void> => cluster.clients.start({ ...job, inFlight: job.inFlight * stores / cluster.stores.length })
+  const startedMs = performance.now()
+  await loadFor(1)
+  await sleep(1_000 * (reportSeconds - 1), undefined, { signal })
+  for (;;) {
+    await sleep(1_000, undefined, { signal })
+    const [{ requests }, seconds] = [await placementOf(cluster), (performance.now() - startedMs) / 1_000]
+    const isSpread = Math.min(...requests) > sumOf(requests) / requests.length / 2
+    const isOver = isSpread || seconds >= placementSecondsMax
+    await loadFor(isOver ? requests.length : sumOf(requests) / Math.max(1, ...requests))
+    if (isOver) return isSpread ? seconds : undefined
+  }
+}
+
+/** Waits until PD has had no operator for `restSeconds`, or for `secondsMax` in all. */
+export async function awaitRest(cluster: NodeCluster, restSeconds: number, secondsMax: number, signal: AbortSignal): Promise<void> {
+  for (let [seconds, rested] = [0, 0]; rested < restSeconds && seconds < secondsMax; seconds++) {
+    await sleep(1_000, undefined, { signal })
+    rested = await cluster.runningOperators() > 0 ? 0 : rested + 1
+  }
+}

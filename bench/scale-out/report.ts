@@ -1,0 +1,110 @@
+import { median } from '../harness/figures.js'
+import type { Section } from '../harness/section.js'
+import type { Growth, IdleCost, TsoCeiling } from './extras.js'
+import type { Window } from './measure.js'
+import type { Row } from './rows.js'
+
+export interface SizeResult {
+  readonly stores: number
+  readonly inFlight: number
+  /** From the start of the load until every store led half the mean load; undefined if that did not happen. */
+  readonly spreadSeconds: number | undefined
+  /** When the measurement began: the regions under load, and the requests per second that each store led. */
+  readonly placement: { readonly regions: number; readonly requests: readonly number[] }
+  readonly windows: Window[]
+}
+
+export interface RowResult {
+  readonly row: Row
+  /** The small cluster and the large one. */
+  readonly sizes: readonly [SizeResult, SizeResult]
+}
+
+export interface Results {
+  /** Each store's share of a core, and how it is enforced; undefined: no caps. */
+  readonly cap: { readonly share: number; readonly method: string } | undefined
+  readonly rows: RowResult[]
+  idle?: IdleCost
+  growth?: Growth
+  tso?: TsoCeiling
+  /** Over the whole run, including the warm-up and all splits and moves. */
+  failed: number
+  firstError?: string | undefined
+}
+
+/** A row counts only if the small cluster is limited by a store, and the machine limits neither cluster. */
+const validity = { busiestMin: 0.9, idleMin: 0.1 }
+const idleMax = { mib: 80, cpuPercent: 0.3 }
+const timestampsPerTxn = 2
+
+const whole = (value: number): string => Math.round(value).toLocaleString('en')
+const percent = (share: number): string => `${Math.round(100 * share)}%`
+const middleOf = ({ windows }: SizeResult, of: (window: Window) => number): number => median(windows.map(of))
+const busiestOf = (size: SizeResult): number => middleOf(size, window => Math.max(...window.storeShares))
+const idleOf = (size: SizeResult): number => Math.min(...size.windows.map(window => window.idleShare))
+const rateOf = (size: SizeResult): number => middleOf(size, window => window.perSecond)
+
+export interface Verdict {
+  readonly name: string
+  /** The median of the rounds' ratios. */
+  readonly ratio: number
+  readonly required: number
+  readonly isValid: boolean
+  readonly isMet: boolean
+}
+
+export function verdictOf({ row: { name, required }, sizes: [small, large] }: RowResult): Verdict {
+  const ratio = median(large.windows.map((window, round) => window.perSecond / small.windows[round]!.perSecond))
+  const isValid = busiestOf(small) >= validity.busiestMin && Math.min(idleOf(small), idleOf(large)) >= validity.idleMin
+  return { name, ratio, required, isValid, isMet: isValid && ratio >= required }
+}
+
+export function sectionOf(results: Results): Section {
+  const heads = ['workload', 'stores', 'regions', 'spread s', 'ops/s', 'ratio', 'p99 ms', 'busiest', 'mean', 'idle', 'store µs', 'PD µs',
+    'client µs', 'requests', 'messages', 'frames', 'syncs']
+  const rows = results.rows.flatMap(result => result.sizes.map((size, at) => {
+    const of = (field: Exclude<keyof Window, 'storeShares'>, digits: number): string => middleOf(size, window => window[field]).toFixed(digits)
+    const mean = middleOf(size, window => window.storeShares.reduce((sum, share) => sum + share, 0) / size.stores)
+    return [at === 0 ? result.row.about : '', String(size.stores), String(size.placement.regions),
+      size.spreadSeconds?.toFixed(0) ?? 'never', whole(rateOf(size)), at === 0 ? '' : verdictOf(result).ratio.toFixed(2),
+      of('p99Ms', 0), percent(busiestOf(size)), percent(mean), percent(idleOf(size)), of('storeCpuUs', 1), of('pdCpuUs', 1),
+      of('clientCpuUs', 1), of('requests', 2), of('raftMessages', 2), of('raftFrames', 3), of('syncs', 3)]
+  }))
+  return { heads, rows, left: new Set(['workload']), notes: notesOf(results), figures: { ...results, verdicts: results.rows.map(verdictOf) } }
+}
+
+function notesOf(results: Results): readonly string[] {
+  const { cap, rows, idle, growth, tso, failed, firstError } = results
+  const unit = cap === undefined ? 'of a core on its event loop' : 'of its cap'
+  const notes = rows.map(result => {
+    const [{ ratio, required, isValid, isMet }, [small, large]] = [verdictOf(result), result.sizes]
+    return `${result.row.about}: ${ratio.toFixed(2)} times, required ${required.toFixed(1)}: ${isValid ? isMet ? 'met' : 'MISSED' : 'INVALID'}. `
+      + `The small cluster's busiest store used ${percent(busiestOf(small))} ${unit} (at least ${percent(validity.busiestMin)}), and the `
+      + `machine was ${percent(Math.min(idleOf(small), idleOf(large)))} idle (at least ${percent(validity.idleMin)}).`
+  })
+  if (rows.length > 0) notes.push('The columns from "store µs" on are per operation. Messages and frames are Raft\'s, and syncs the Raft log\'s.')
+  if (rows.length > 0 || growth !== undefined) {
+    notes.push(cap === undefined ? 'The stores ran without caps.' : `Each store had ${cap.share} of a core for all its threads (${cap.method}).`)
+    notes.push(failed === 0 ? 'No operation failed.' : `${failed} operations FAILED, the first with: ${firstError ?? ''}`)
+  }
+  if (growth !== undefined) {
+    const time = growth.seconds === undefined ? 'NOT reached' : `reached ${growth.seconds.toFixed(0)} s after the node's start`
+    notes.push(`Adding a node, from ${growth.stores.join(' to ')} stores: ${whole(growth.before)} puts/s before, ${whole(growth.lowest)} at `
+      + `the lowest and ${whole(growth.after)} at the end. Half of the possible gain was ${time}.`)
+  }
+  if (idle !== undefined) {
+    notes.push(`An idle store: ${idle.pssMib.toFixed(0)} MiB PSS, ${idle.rssMib.toFixed(0)} MiB RSS, and ${idle.cpuPercent.toFixed(2)}% of a `
+      + `core (target: under ${idleMax.mib} MiB PSS and ${idleMax.cpuPercent}%).`)
+  }
+  return tso === undefined ? notes : [...notes, tsoNote(tso, results)]
+}
+
+function tsoNote({ streams, requestsPerSecond, p99Ms, pdShare }: TsoCeiling, { rows, cap }: Results): string {
+  const ceiling = `PD served ${whole(requestsPerSecond)} timestamp requests/s on ${streams} gRPC streams, with ${percent(pdShare)} of a core `
+    + `and a p99 of ${p99Ms.toFixed(1)} ms.`
+  const large = rows.find(({ row }) => row.name === 'txn')?.sizes[1]
+  if (large === undefined) return ceiling
+  const perStore = rateOf(large) / large.stores / (cap?.share ?? 1)
+  return `${ceiling} A store with a whole core runs ${whole(perStore)} transactions/s, with ${timestampsPerTxn} timestamps each. If clients `
+    + `batch none, PD limits a cluster of ${whole(requestsPerSecond / timestampsPerTxn / perStore)} stores; batches of n multiply that by n.`
+}

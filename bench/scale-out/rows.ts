@@ -1,0 +1,31 @@
+import { findWorkload, uniformTxn, type Workload } from '../workloads/workloads.js'
+
+export type RowName = 'put' | 'get' | 'txn'
+
+export interface Row {
+  readonly name: RowName
+  readonly about: string
+  /** The large cluster's rate over the small one's. */
+  readonly required: number
+  /** For each store of the cluster. */
+  readonly inFlight: number
+  /** The default of `--warm-up`. */
+  readonly warmUpSeconds: number
+}
+
+/** In the order in which they run. Gets read the keys of the puts. */
+export const rows: readonly Row[] = [
+  { name: 'put', about: 'raw puts', required: 3, inFlight: 128, warmUpSeconds: 30 },
+  { name: 'get', about: 'raw gets', required: 3.4, inFlight: 256, warmUpSeconds: 8 },
+  { name: 'txn', about: 'transactions of 2 keys', required: 2.6, inFlight: 32, warmUpSeconds: 45 },
+]
+
+/** What `karst bench scale-out` can run. */
+export const scaleOutParts: readonly { readonly name: string; readonly about: string }[] = [
+  ...rows,
+  { name: 'add-node', about: 'add a fourth node to the large cluster under puts' },
+  { name: 'idle', about: 'memory and CPU time of an idle store' },
+  { name: 'tso', about: 'PD\'s greatest rate of timestamp requests through gRPC' },
+]
+
+export const workloadOf = (name: RowName): Workload => name === 'txn' ? uniformTxn(2) : findWorkload(name)!

@@ -1,0 +1,192 @@
+/** `karst bench scale-out`: the throughput of 12 stores over that of 3. docs/benchmarks.md describes the method. */
+import { join, resolve } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { usableCores } from '../../src/server/process/cpu-limit.js'
+import { describe, machineFacts } from '../harness/machine.js'
+import type { BenchOptions } from '../harness/options.js'
+import type { RunContext } from '../harness/run-context.js'
+import { printSection } from '../harness/section.js'
+import type { LoadJob } from './clients.js'
+import { openCpuCaps, pinToCores, type CpuCaps } from './cpu-caps.js'
+import { addNode, idleCost, tsoCeiling } from './extras.js'
+import { awaitRest, measure, placementOf, spreadLoad } from './measure.js'
+import { NodeCluster } from './node-cluster.js'
+import { sectionOf, verdictOf, type Results, type SizeResult } from './report.js'
+import { rows, type Row } from './rows.js'
+
+const storesPerNode = { small: 1, large: 4 }
+/** Sixteen stores and their clients need this many cores without caps. On a smaller machine each store gets a share of all cores. */
+const uncappedCoresMin = 40
+const shareOfMachine = 0.04
+/** `records` is for each store. */
+const defaults = { seconds: 3, rounds: 3, records: 4_000 }
+/** A store that runs code for the first time has this multiple of its cap. Compiling takes seconds of CPU time, and would stall it. */
+const coldCapFactor = 4
+/** PD needs `seconds` to measure the stores and start to improve a placement. */
+const rest = { seconds: 14, secondsMax: 50 }
+const rampSeconds = 1
+
+export type ScaleOutOptions = BenchOptions & { readonly capWith?: 'cgroup' | 'signals' | 'none' }
+
+/** @param parts  names from `scaleOutParts` */
+export async function runScaleOut(parts: readonly string[], options: ScaleOutOptions, context: RunContext): Promise<void> {
+  const facts = describe(machineFacts(resolve(options.dir)))
+  const given = (['seconds', 'rounds', 'records'] as const).filter(name => context.isGiven(name)).map(name => [name, options[name]] as const)
+  const run = new ScaleOut({ ...options, ...defaults, ...Object.fromEntries(given) }, context)
+  try {
+    await run.run(parts)
+  } finally {
+    await run.close()
+  }
+  const { results } = run
+  printSection(sectionOf(results), facts, options, context)
+  const isStuck = results.growth !== undefined && results.growth.seconds === undefined
+  if (results.failed > 0 || isStuck || !results.rows.every(row => verdictOf(row).isMet)) process.exitCode = 1
+}
+
+function shareOf({ storeCpu, capWith }: ScaleOutOptions): number | undefined {
+  if (capWith === 'none') return undefined
+  const isLarge = usableCores() >= uncappedCoresMin && capWith === undefined
+  return storeCpu ?? (isLarge ? undefined : Math.min(1, Number((shareOfMachine * usableCores()).toFixed(3))))
+}
+
+class ScaleOut {
+  readonly results: Results
+  readonly #options: ScaleOutOptions
+  readonly #context: RunContext
+  readonly #caps: CpuCaps | undefined
+  readonly #clusters: NodeCluster[] = []
+  readonly #startedMs = performance.now()
+
+  constructor(options: ScaleOutOptions, context: RunContext) {
+    this.#options = options
+    this.#context = context
+    const share = shareOf(options)
+    const caps = this.#caps = share === undefined || options.capWith === 'none' ? undefined : openCpuCaps(share, options.capWith)
+    this.results = { cap: caps && { share: share!, method: caps.method }, rows: [], failed: 0 }
+  }
+
+  async run(parts: readonly string[]): Promise<void> {
+    const { results } = this
+    const { signal } = this.#context
+    const measured = rows.filter(row => parts.includes(row.name))
+    const large = await this.#start(storesPerNode.large)
+    if (parts.includes('idle')) results.idle = await this.#step('measuring idle stores', () => idleCost(large, signal))
+    if (parts.includes('tso')) results.tso = await this.#step('requesting timestamps', () => tsoCeiling(large, signal))
+    if (measured.length > 0) {
+      const small = await this.#start(storesPerNode.small)
+      for (const row of measured) results.rows.push({ row, sizes: await this.#compare(row, small, large) })
+    }
+    if (parts.includes('add-node')) await this.#grow(large, parts.includes('put'))
+    for (const { clients } of this.#clusters) {
+      const { failed, firstError } = await clients.stop()
+      results.failed += failed
+      results.firstError ??= firstError
+    }
+  }
+
+  async close(): Promise<void> {
+    for (const cluster of this.#clusters) {
+      this.#caps?.set(cluster.storePids, undefined)
+      await cluster.stop()
+    }
+    this.#caps?.close()
+  }
+
+  #step<T>(what: string, work: () => Promise<T>): Promise<T> {
+    process.stderr.write(`${((performance.now() - this.#startedMs) / 1_000).toFixed(0).padStart(4)} s  ${what}\n`)
+    return work()
+  }
+
+  #cap(pids: readonly number[], factor = 1): void { this.#caps?.set(pids, factor * this.results.cap!.share) }
+  #pin(pids: readonly number[], first = 0): void { if (this.#caps !== undefined) pinToCores(pids, first) }
+  #sleep(seconds: number): Promise<void> { return sleep(1_000 * seconds, undefined, { signal: this.#context.signal }) }
+
+  #start(stores: number): Promise<NodeCluster> {
+    const { dir, set = [], keyspace, seed, valueBytes } = this.#options
+    return this.#step(`starting ${3 * stores} stores`, async () => {
+      const cluster = await NodeCluster.start({
+        folder: join(resolve(dir), `karst-${process.pid}-${stores}`), storesPerNode: stores, settings: set, keyspace, seed, valueBytes,
+        clients: Math.ceil(3 * stores * (this.results.cap?.share ?? 1)),
+      })
+      this.#clusters.push(cluster)
+      this.#pin(cluster.storePids)
+      return cluster
+    })
+  }
+
+  /** The keys and the requests in flight grow with the cluster. */
+  #job({ stores }: NodeCluster, row: Row): LoadJob {
+    const { keyspace, records, inFlight } = this.#options
+    const perStore = this.#context.isGiven('inFlight') ? inFlight[0]! : row.inFlight
+    return { row: row.name, keyspace, records: records * stores.length, inFlight: perStore * stores.length }
+  }
+
+  /** Writes the records, starts the load, and lets PD spread it. @returns the seconds that PD took */
+  async #spread(cluster: NodeCluster, job: LoadJob): Promise<number | undefined> {
+    const { signal } = this.#context
+    const hasRecords = job.row === 'get' && this.results.rows.length > 0
+    this.#caps?.set(cluster.storePids, undefined)
+    if (!hasRecords) await cluster.clients.fill(job)
+    this.#cap(cluster.storePids, hasRecords ? 1 : coldCapFactor)
+    const seconds = await spreadLoad(cluster, job, signal)
+    if (!hasRecords) await awaitRest(cluster, 2, rest.secondsMax, signal)
+    this.#cap(cluster.storePids)
+    return seconds
+  }
+
+  /**
+   * Continues the load without caps, because most stores of the large cluster have only just begun to run it. They then compete for the
+   * cores, which PD would take for differences in load, so it is paused meanwhile.
+   */
+  async #warmUp({ storePids, admin: { connection: { pd } } }: NodeCluster, row: Row): Promise<void> {
+    await pd.changeScheduling({ action: 'pause', scheduler: 'all' })
+    this.#caps?.set(storePids, undefined)
+    await this.#sleep(this.#context.isGiven('warmUp') ? this.#options.warmUp : row.warmUpSeconds)
+    this.#cap(storePids)
+    await pd.changeScheduling({ action: 'resume', scheduler: 'all' })
+  }
+
+  /** PD places the load in both clusters at once. Then they are measured in turn, while the other is idle. */
+  async #compare(row: Row, small: NodeCluster, large: NodeCluster): Promise<readonly [SizeResult, SizeResult]> {
+    const { signal } = this.#context
+    const { rounds, seconds } = this.#options
+    const both = <T>(work: (cluster: NodeCluster) => Promise<T>): Promise<[T, T]> => Promise.all([work(small), work(large)])
+    const spread = await this.#step(`${row.about}: PD spreads the load`, () => both(one => this.#spread(one, this.#job(one, row))))
+    await this.#step(`${row.about}: warming up`, () => this.#warmUp(large, row))
+    await this.#step(`${row.about}: PD settles`, () => both(cluster => awaitRest(cluster, rest.seconds, rest.secondsMax, signal)))
+    const sizes = await both(async (cluster): Promise<SizeResult> => ({
+      stores: cluster.stores.length, inFlight: this.#job(cluster, row).inFlight, spreadSeconds: spread[cluster === small ? 0 : 1],
+      placement: await placementOf(cluster), windows: [],
+    }))
+    await both(({ clients }) => clients.stop())
+    await this.#step(`${row.about}: measuring`, async () => {
+      for (let round = 0; round < rounds; round++) {
+        for (const [at, cluster] of [small, large].entries()) {
+          await cluster.clients.start(this.#job(cluster, row))
+          await this.#sleep(rampSeconds)
+          sizes[at]!.windows.push(await measure(cluster, seconds, this.results.cap?.share, signal))
+          await cluster.clients.stop()
+        }
+      }
+    })
+    return sizes
+  }
+
+  /** The load is that of the larger cluster from the start, so that the node is the only change. */
+  async #grow(cluster: NodeCluster, hasRunPuts: boolean): Promise<void> {
+    const { signal } = this.#context
+    const puts = rows[0]!
+    const own = this.#job(cluster, puts)
+    const job = { ...own, inFlight: own.inFlight * (1 + storesPerNode.large / cluster.stores.length) }
+    await this.#step('raw puts before adding a node', async () => {
+      if (hasRunPuts) await cluster.clients.start(job)
+      else await this.#spread(cluster, job).then(() => this.#warmUp(cluster, puts))
+      await awaitRest(cluster, rest.seconds, rest.secondsMax, signal)
+    })
+    this.results.growth = await this.#step('adding a node', () => addNode(cluster, (pids, isWarm) => {
+      if (!isWarm) this.#pin(pids, cluster.stores.length - pids.length)
+      this.#cap(pids, isWarm ? 1 : coldCapFactor)
+    }, signal))
+  }
+}
