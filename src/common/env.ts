@@ -45,9 +45,9 @@ export interface Timer {
 }
 
 export interface Random {
-  /** Uniform in [0, 1). */
+  /** Returns a uniform random number in [0, 1). */
   float(): number
-  /** Uniform integer in [0, bound). */
+  /** Returns a uniform random integer in [0, bound). */
   below(bound: number): number
   bytes(count: number): Uint8Array
 }

@@ -77,7 +77,7 @@ export interface PeerLink {
   readonly storeId: StoreId
   /** The lowest of the latest samples. 0: not measured yet. */
   readonly rttMs: number
-  /** After compression. */
+  /** The bytes sent, after compression. */
   readonly sentBytes: number
   readonly receivedBytes: number
   /** How many more bytes would have been sent without compression. */
@@ -112,7 +112,7 @@ export interface StoreStats {
   readonly heldBy: HoldingLock | undefined
   readonly load?: StoreLoad | undefined
   readonly traffic?: Traffic | undefined
-  /** It has a lock or a commit record in the V1 key view. */
+  /** The store has a lock or a commit record in the V1 key view. */
   readonly hasV1Transactions?: boolean
   readonly links?: readonly PeerLink[] | undefined
   /** The stores whose connection to this one was interrupted recently. */
@@ -188,7 +188,7 @@ export interface StoreHealth {
   readonly isLowSpace: boolean
   /** How far its wall clock is ahead of PD's. */
   readonly clockAheadMs: number
-  /** From its last heartbeat. All zero if there has been none. */
+  /** The store's statistics, from its last heartbeat. All zero if there has been none. */
   readonly stats: StoreStats
 }
 
@@ -253,11 +253,11 @@ export interface PeerInfo {
 export interface StoreSurvey {
   readonly clusterId: bigint
   readonly store: StoreMeta
-  /** The incarnation that PD has on record for it. 0: none. */
+  /** The incarnation that PD has on record for the store. 0: none. */
   readonly incarnation: number
   /** The highest PD generation that it has accepted. */
   readonly generation: number
-  /** The PD members that currently respond to it. */
+  /** The PD members that currently respond to the store. */
   readonly pdAnswers: readonly string[]
   /** All stores except tombstones, as PD last reported them. Empty if PD has not responded since this store started. */
   readonly knownStores: readonly StoreMeta[]

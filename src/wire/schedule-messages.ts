@@ -59,7 +59,7 @@ export interface StoreStatus {
   readonly regionBytes: number
   /** Requests per second to its leaders. */
   readonly requests: number
-  /** From 1 to 100; at 100 the store counts as slow. 0: unknown. */
+  /** The slow score, from 1 to 100; at 100 the store counts as slow. 0: unknown. */
   readonly slowScore: number
   /** The store limit, in regions per minute. */
   readonly limit: number
@@ -127,7 +127,7 @@ export interface Explanation {
   readonly facts: readonly string[]
   /** For a store: what would prevent draining it. */
   readonly obstacles: readonly string[]
-  /** Newest first. */
+  /** The decisions, newest first. */
   readonly decisions: readonly DecisionRecord[]
 }
 

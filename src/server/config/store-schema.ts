@@ -363,7 +363,7 @@ export interface StoreSettings {
   readonly grpcAddress: string
   readonly standardGrpc: {
     readonly isEnabled: boolean
-    /** '': the default. */
+    /** The listening address; '' for the default. */
     readonly address: string
     readonly advertiseAddress: string
     /** The key view that is used only if this store creates the cluster. undefined: the default view. */
@@ -372,7 +372,7 @@ export interface StoreSettings {
   readonly labels: Readonly<Record<string, string>>
   /** '': the store does not belong to a `karst node`. */
   readonly nodeId: string
-  /** undefined: version 2. */
+  /** The API V1 mode; undefined for API V2. */
   readonly bareApi: BareApi | undefined
   readonly pdAddresses: readonly string[]
   readonly registerAfter: number

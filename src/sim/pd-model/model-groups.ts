@@ -10,7 +10,7 @@ import type { ModelRegion } from './model-region.js'
 import type { ModelStore } from './model-store.js'
 
 const file = 'sim/pd-model/model-groups.ts'
-const nobody: readonly PeerRef[] = []
+const noPeers: readonly PeerRef[] = []
 /** A leader reports a replica as down after this long. */
 const peerDownMs = 10_000
 
@@ -48,7 +48,7 @@ export class ModelGroups {
   create(start: number, end: number, stores: readonly StoreId[], bytes: number): ModelRegion {
     const peers = stores.map((storeId): PeerRef => ({ peerId: peerId(this.#takeId()), storeId, role: 'voter' }))
     const region: ModelRegion = {
-      regionId: regionId(this.#takeId()), start, end, confVer: 1, version: 1, term: 1, peers, leader: peers[0], pending: nobody, bytes,
+      regionId: regionId(this.#takeId()), start, end, confVer: 1, version: 1, term: 1, peers, leader: peers[0], pending: noPeers, bytes,
       reads: 0, writes: 0,
     }
     this.regions.set(region.regionId, region)

@@ -29,7 +29,7 @@ export class ModelStore {
   heartbeatAtMs = 0
   reportAtMs = 0
   pollAtMs = Infinity
-  #told = { sequence: 0, atMs: 0 }
+  #reported = { sequence: 0, atMs: 0 }
 
   constructor(readonly storeId: StoreId, readonly labels: Readonly<Record<string, string>>, readonly capacityBytes: number) {}
 
@@ -44,8 +44,8 @@ export class ModelStore {
 
   /** Assumes that the store has led the same regions at the same rates since its last report. */
   takeTraffic(nowMs: number): Traffic | undefined {
-    const [sequence, ms] = [this.#told.sequence + 1, nowMs - this.#told.atMs]
-    this.#told = { sequence, atMs: nowMs }
+    const [sequence, ms] = [this.#reported.sequence + 1, nowMs - this.#reported.atMs]
+    this.#reported = { sequence, atMs: nowMs }
     const rows: number[] = []
     for (const region of this.led) {
       const [reads, writes] = [region.reads * ms / 1_000, region.writes * ms / 1_000]

@@ -15,7 +15,7 @@ import type { StoreSums } from './store-sums.js'
 /** Requests are load on the leader, and written bytes on every replica. */
 type Load = 'requests' | 'writtenBytes'
 
-/** Per second. A store with less load is never hot, however idle the others are. */
+/** The least load per second that counts. A store with less is never hot, however idle the others are. */
 const loadMin: Readonly<Record<Load, number>> = { requests: 500, writtenBytes: 1 << 20 }
 /**
  * Multiples of the mean load: a store is hot above the first, is relieved down to the second, and other schedulers may fill it

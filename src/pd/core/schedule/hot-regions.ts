@@ -27,7 +27,7 @@ interface Heat {
 export class HotRegions {
   readonly busy: BusyStores
   readonly #tree: RegionTree
-  /** Indexed by the store that leads them. */
+  /** The heat of regions, indexed by the store that leads them. */
   readonly #heat = new Map<StoreId, Map<RegionId, Heat>>()
   /** The requests per second of all regions that a store did not list individually. */
   readonly #rest = new Map<StoreId, number>()
