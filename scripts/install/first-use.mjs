@@ -76,7 +76,8 @@ export function entryPath(entry) {
 /**
  * The module that runs a command line: the bundle (bundle-cli.mjs), which starts faster, if it is current. A manual build removes the
  * stamp. `bench`, `verify` and `sim` are not in the bundle, and a process must not load a module twice. A store serves
- * transactions faster from the separate modules; KARST_FAST_START=1 prefers the faster start, as tests do.
+ * transactions faster from the separate modules, and a node needs half the memory; KARST_FAST_START=1 prefers the faster start, as
+ * tests do.
  * @param {readonly string[]} args
  * @throws SetupError
  */
@@ -84,7 +85,7 @@ export function commandPath(args) {
   const path = entryPath('cli')
   const bundle = join(path, '../bundle/main.js')
   const isCurrent = existsSync(bundle) && (!isCheckout() || existsSync(join(packageRoot, 'dist/.karst-stamp')))
-  const isSuited = args[0] !== 'store' || process.env['KARST_FAST_START'] === '1'
+  const isSuited = !['store', 'node'].includes(args[0] ?? '') || process.env['KARST_FAST_START'] === '1'
   return isCurrent && isSuited && !args.some(word => ['bench', 'verify', 'sim'].includes(word)) ? bundle : path
 }
 

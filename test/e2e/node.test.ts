@@ -13,7 +13,7 @@ t.test('a node reports for its stores, restarts one, and takes them along when i
   const flags = ['--data-dir', 'a', '--data-dir', 'b', '--addr', '127.0.0.1:0', '--set', 'storage.block-cache.capacity=64MiB']
   const node = await cluster.node([...flags, '--stores', '2'], { NOTIFY_SOCKET: manager.address, WATCHDOG_USEC: '1000000' })
   const [first, second] = [node.stores[0]!, node.stores[1]!]
-  t.same(node.stores.map(store => store.dataDir), [cluster.path('a/store-1'), cluster.path('b/store-2')])
+  t.same(node.stores.map(store => store.dataDir), [cluster.path('a/slot-1'), cluster.path('b/slot-2')])
   await manager.heard(/^READY=1\nSTATUS=2 of 2 stores serve\nWATCHDOG=1$/)
   t.equal(manager.messages.filter(message => message.includes('READY')).length, 1, 'the stores do not report to systemd')
   const { client: { raw }, pd } = cluster.connection

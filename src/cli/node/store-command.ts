@@ -1,3 +1,4 @@
+import { Option } from 'commander'
 import type { Command } from 'commander'
 import type { LiveConfig } from '../../server/config/live.js'
 import type { ConfigValues } from '../../server/config/load.js'
@@ -8,9 +9,10 @@ import { yieldOnSharedCores } from '../../server/process/shared-cores.js'
 import {
   collectWhileBusy, collectYoungGarbageInline, growHeapAs, optimizeEarly, shrinkHeapWhenIdle,
 } from '../../server/process/v8-tuning.js'
+import type { NodeLink } from '../../server/node/node-link.js'
 import { addNodeOptions, liveConfig, readNodeOptions } from './node-options.js'
 import type { NodeOptions } from './node-options.js'
-import { printJson } from '../output.js'
+import { exitCodes, printJson } from '../output.js'
 import { faultsOfParent } from '../playground/playground-link.js'
 
 const help = `
@@ -35,16 +37,30 @@ SIGHUP reopens the log file and reloads --config. Changed keys that need a resta
 Exit codes: 0 clean stop, 1 failed to start, 2 invalid configuration, 70 disk failure or bug (see the last log line).`
 
 export function register(program: Command): void {
-  addNodeOptions(program.command('store').description('run a store, which holds region replicas and serves clients'), storeSchema)
+  addNodeOptions(program.command('store').description('run a single store; karst node runs all those of a host'), storeSchema)
+    .addOption(new Option('--in-node <folder>', 'take the settings from the parent process').hideHelp())
     .addHelpText('after', help)
-    .action(async (options: NodeOptions, command: Command) => {
+    .action(async (options: NodeOptions & { readonly inNode?: string }, command: Command) => {
+      if (options.inNode !== undefined) process.exit(await runInNode())
       const values = await readNodeOptions(command, storeSchema)
       // Exit explicitly, so that a handle leaked by the closed node cannot keep the process alive.
       if (values !== undefined) process.exit(await run(values, liveConfig(values, command, storeSchema), options))
     })
 }
 
-async function run(values: ConfigValues, config: LiveConfig, options: NodeOptions): Promise<number> {
+/** The node reports why a start failed. */
+async function runInNode(): Promise<number> {
+  const link = await (await import('../../server/node/node-link.js')).NodeLink.open()
+  try {
+    link.checkFolder()
+    return await run(link.config.values, link.config, { failpoint: link.start.failpoints }, link)
+  } catch (error) {
+    link.failed(error)
+    return exitCodes.failed
+  }
+}
+
+async function run(values: ConfigValues, config: LiveConfig, options: NodeOptions, link?: NodeLink): Promise<number> {
   const [{ runNode }, { StoreNode }, { createLog }, { openStoreOnDisk }, { openClusterSecret }] = await Promise.all([
     import('../../server/process/run-node.js'), import('../../server/store/store-node.js'),
     import('../../server/process/logging.js'), import('../../server/data/storage.js'),
@@ -64,13 +80,19 @@ async function run(values: ConfigValues, config: LiveConfig, options: NodeOption
   measureBusyTime()
   return await runNode({
     log, config, stopWithStdin: options.stopWithStdin === true,
+    onControls: controls => { link?.attach(controls) },
     create: onFatal => new StoreNode({
-      name: 'store', settings, log, secret, tls, onFatal, failpoints: options.failpoint ?? [], config,
+      name: 'store', settings, log, secret, tls, failpoints: options.failpoint ?? [], config, cores: link?.start.cores,
+      onFatal: error => {
+        link?.failed(error)
+        onFatal(error)
+      },
       faults: options.inPlayground && faultsOfParent(),
       openStorage: (_env, onDiskError) => openStoreOnDisk(
         settings.dataDir, { ...settings, reserveDiskBytes: settings.raft.reserveDiskBytes }, onDiskError),
     }),
     onReady: node => {
+      link?.serving(node)
       if (options.json) {
         printJson({
           ready: true, role: 'store', pid: process.pid, storeId: node.storeId, clusterId: node.clusterId, address: node.address,

@@ -7,7 +7,7 @@ import { syncFolder, writeFileDurably } from '../data/files.js'
 import { startupErrorOf } from '../data/folder-errors.js'
 import { LockFile } from '../data/lock-file.js'
 import { StartupError } from '../process/startup-error.js'
-import { parseRecord, recordFile, recordText, storeFolderName } from './record.js'
+import { parseRecord, recordFile, recordText, slotPattern } from './record.js'
 import type { NodeRecord, RecordCopy, StoreRecord } from './record.js'
 import { hasStoreData } from './store-folder.js'
 
@@ -144,7 +144,7 @@ export class DataDirs {
 function storesIn(path: string): readonly string[] {
   const names = readdirSync(path)
   if (names.includes('PD.json')) throw refusal(`${path} belongs to a PD member: give this node a --data-dir of its own`)
-  const inner = names.filter(name => storeFolderName.test(name)).sort((left, right) => Number(left.slice(6)) - Number(right.slice(6)))
+  const inner = names.filter(name => slotPattern.test(name))
   const folders = ['.', ...inner].filter(folder => existsSync(join(path, folder, 'STORE.json')))
   const nameless = ['.', ...inner].find(folder => !folders.includes(folder) && hasStoreData(join(path, folder)))
   if (nameless !== undefined) {

@@ -12,7 +12,7 @@ import { adopt } from './adoption.js'
 import { DataDirs, randomId } from './data-dirs.js'
 import type { Place } from './data-dirs.js'
 import type { Cluster, NodePd } from './node-pd.js'
-import { noListeners, withoutStore, withStore } from './record.js'
+import { noListeners, slotName, withoutStore, withStore } from './record.js'
 import type { NodeRecord, StoreRecord } from './record.js'
 import { planResize } from './resize.js'
 import { checkStoreFolder, deleteStoreFolder, identityIn, isMissing, missingText } from './store-folder.js'
@@ -187,8 +187,8 @@ export class Layout {
     let number = this.record.nextNumber - 1
     const planned = disks.map((disk): StoreRecord => {
       do number++
-      while (this.#dirs.isOccupied({ disk, folder: `store-${number}` }))
-      return { number, disk, folder: `store-${number}`, storeId: 0, state: 'active', listeners: noListeners, labels: {} }
+      while (this.#dirs.isOccupied({ disk, folder: slotName(number) }))
+      return { number, disk, folder: slotName(number), storeId: 0, state: 'active', listeners: noListeners, labels: {} }
     })
     const others = cluster.stores.filter(store => store.state !== 'tombstone')
     const reserved = others.flatMap(({ address, statusAddress, labels }) =>

@@ -13,7 +13,7 @@ import { aliveMs } from './messages.js'
 import type { Pages, StartMessage, StoreValues, ToNode, ToStore } from './messages.js'
 import { checkStoreFolder } from './store-folder.js'
 
-const valuesOf = (values: StoreValues): ConfigValues => new ConfigValues(storeSchema, new Map()).withAll(values)
+const valuesOf = (values: StoreValues, file: string): ConfigValues => new ConfigValues(storeSchema, new Map(), [], file).withAll(values)
 
 function send(message: ToNode): void {
   process.send!(message, (error: Error | null) => { ignore(error, 'the store ends with its node') })
@@ -32,7 +32,7 @@ export class NodeLink {
     this.start = start
     this.#latest = start.values
     this.#early = early
-    this.config = new LiveConfig(valuesOf(start.values), () => Promise.resolve(valuesOf(this.#latest)))
+    this.config = new LiveConfig(valuesOf(start.values, start.file), () => Promise.resolve(valuesOf(this.#latest, start.file)))
   }
 
   /** Waits for the store's settings. From then on, the kernel kills this process when the node exits. */

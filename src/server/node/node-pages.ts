@@ -5,6 +5,7 @@ import { withSections } from '../http/config-page.js'
 import type { LiveConfig } from '../config/live.js'
 import { exposition } from '../metrics/exposition.js'
 import { karstVersion } from '../version.js'
+import { slotName } from './record.js'
 import type { StoreProcess } from './store-process.js'
 
 /** One store in `/status`, and in the line that `--json` prints. */
@@ -38,7 +39,7 @@ export interface NodeFace {
 }
 
 export const storeName = ({ storeId, number }: Pick<StoreSummary, 'storeId' | 'number'>): string =>
-  storeId === 0 ? `new-store-${number}` : `store-${storeId}`
+  storeId === 0 ? slotName(number) : `store-${storeId}`
 
 export function nodePages(face: NodeFace): StatusPages {
   const pd = face.config.values.list('pd.endpoints')

@@ -63,7 +63,9 @@ export interface RecordCopy {
 }
 
 export const noListeners: Listeners = { address: '', status: '', grpc: '', standardGrpc: '' }
-export const storeFolderName = /^store-\d+$/
+/** Not `store-N`, which would suggest a store's id. */
+export const slotName = (number: number): string => `slot-${number}`
+export const slotPattern = /^slot-\d+$/
 
 export const recordText = ({ disk, revision, record }: RecordCopy): string =>
   `${JSON.stringify({ format: 1, disk, revision, ...record }, undefined, 2)}\n`
@@ -76,7 +78,7 @@ function isStore(value: unknown): boolean {
   if (!isObject(value)) return false
   const { number, disk, folder, storeId, state, listeners, labels } = value
   return isCount(number) && isCount(storeId) && typeof disk === 'string' && storeStates.some(one => one === state) && isTexts(labels)
-    && typeof folder === 'string' && (folder === '.' || storeFolderName.test(folder))
+    && typeof folder === 'string' && (folder === '.' || slotPattern.test(folder))
     && isObject(listeners) && Object.keys(noListeners).every(name => typeof listeners[name] === 'string')
 }
 

@@ -198,9 +198,9 @@ export class Supervisor implements NodeFace {
         folder: layout.folderOf(store), log: this.#log,
         startMessage: () => {
           const [current, { cores, openFiles = 0 }] = [this.#recordOf(number)!, shareOf(this.#resources, this.#sharers)]
-          const { failpoints } = this.#options
           return {
-            kind: 'start', nodePid: process.pid, values: this.#valuesOf(current), storeId: current.storeId, cores, openFiles, failpoints,
+            kind: 'start', nodePid: process.pid, values: this.#valuesOf(current), file: this.config.values.file, storeId: current.storeId,
+            cores, openFiles, failpoints: this.#options.failpoints,
           }
         },
         onServing: ({ storeId, clusterId }) => {

@@ -120,7 +120,7 @@ t.test('configured sizes are divided, and defaults follow a store\'s share', asy
 })
 
 const storeOf = (number: number): StoreRecord =>
-  ({ number, disk: 'a', folder: `store-${number}`, storeId: number, state: 'active', listeners: noListeners, labels: {} })
+  ({ number, disk: 'a', folder: `slot-${number}`, storeId: number, state: 'active', listeners: noListeners, labels: {} })
 
 t.test('ports come from one base, and stay', async t => {
   const finder = { anyFree: () => Promise.resolve(1), isTaken: (address: string) => Promise.resolve(address === 'h:3002') }
@@ -146,12 +146,12 @@ t.test('ports come from one base, and stay', async t => {
 t.test('stores are spread over the disks, and found again when those move', async t => {
   const host = new Host(t)
   const first = await host.running(['a', 'b'], 3)
-  t.same(host.folders(first), ['a/store-1', 'b/store-2', 'a/store-3'])
+  t.same(host.folders(first), ['a/slot-1', 'b/slot-2', 'a/slot-3'])
   renameSync(host.path('b'), host.path('c'))
   const next = await host.open(['d', 'c', 'a'])
   t.same([next.record.nodeId, next.record.stores], [first.record.nodeId, first.record.stores])
   await next.resize(4)
-  t.same(host.folders(next), ['a/store-1', 'c/store-2', 'a/store-3', 'd/store-4'])
+  t.same(host.folders(next), ['a/slot-1', 'c/slot-2', 'a/slot-3', 'd/slot-4'])
   const states = (): string => next.record.stores.map(store => store.state).join(' ')
   await next.resize(2)
   t.equal(states(), 'active active draining draining')
@@ -162,7 +162,7 @@ t.test('stores are spread over the disks, and found again when those move', asyn
 t.test('a missing folder is an error, until the store is offline in PD', async t => {
   const host = new Host(t)
   await host.running(['a', 'b'], 2)
-  await t.rejects(host.open(['a']), { code: 'dataDirMissing', message: /store 102 is missing from .*b\/store-2/ })
+  await t.rejects(host.open(['a']), { code: 'dataDirMissing', message: /store 102 is missing from .*b\/slot-2/ })
   renameSync(host.path('a'), host.path('away'))
   await t.rejects(host.open(['a', 'b']), { code: 'dataDirMissing', message: /store 101.*karst ctl store offline 101/ })
   t.notOk(existsSync(host.path('a')), 'nothing was created')
@@ -171,13 +171,13 @@ t.test('a missing folder is an error, until the store is offline in PD', async t
   t.same(readdirSync(host.path('a')), ['NODE.lock'])
   rmSync(host.path('a'), { recursive: true })
   renameSync(host.path('away'), host.path('a'))
-  fillStore(host.path('b/store-2'), 101)
+  fillStore(host.path('b/slot-2'), 101)
   await t.rejects(host.open(['a', 'b']), /holds store 101, but this node has store 102 there/)
-  rmSync(host.path('b/store-2'), { recursive: true })
-  mkdirSync(host.path('b/store-2/lost+found'), { recursive: true })
+  rmSync(host.path('b/slot-2'), { recursive: true })
+  mkdirSync(host.path('b/slot-2/lost+found'), { recursive: true })
   await t.rejects(host.open(['a', 'b']), { code: 'dataDirMissing' }, 'an empty mount point')
   host.stores[1] = { ...host.stores[1]!, state: 'offline' }
-  t.same(host.folders(await host.open(['a', 'b'])), ['a/store-1'])
+  t.same(host.folders(await host.open(['a', 'b'])), ['a/slot-1'])
 })
 
 t.test('folders that are in use, copied, mixed or foreign are refused', async t => {
@@ -191,19 +191,19 @@ t.test('folders that are in use, copied, mixed or foreign are refused', async t 
   write(host.path('pd/PD.json'), '{}')
   for (const [dirs, message] of [
     [['a', 'copy'], /copies of one data directory/], [['a', 'other'], /directories of one node/], [['a', 'a/'], /same directory/],
-    [['a', 'a/inner'], /is inside/], [['a/store-1'], /inside the folder of a node/], [['foreign'], /other files \(notes.txt\)/],
+    [['a', 'a/inner'], /is inside/], [['a/slot-1'], /inside the folder of a node/], [['foreign'], /other files \(notes.txt\)/],
     [['pd'], /PD member/], [['foreign/notes.txt'], /not a folder/],
   ] as const) await t.rejects(host.open(dirs), message)
   const [path, text] = [host.path('a/NODE.json'), readFileSync(host.path('a/NODE.json'), 'utf8')]
   for (const [damaged, code] of [
-    [text.substring(0, 50), 'dataDirDamaged'], [text.replace('"store-1"', '"../other"'), 'dataDirDamaged'],
+    [text.substring(0, 50), 'dataDirDamaged'], [text.replace('"slot-1"', '"../other"'), 'dataDirDamaged'],
     [text.replace('"format": 1', '"format": 2'), 'dataDirTooNew'],
   ] as const) {
     writeFileSync(path, damaged)
     await t.rejects(host.open(['a']), { code })
   }
   rmSync(path)
-  t.has((await host.open(['a'], {})).usable, [{ storeId: 101, folder: 'store-1' }], 'without the record, the stores are adopted')
+  t.has((await host.open(['a'], {})).usable, [{ storeId: 101, folder: 'slot-1' }], 'without the record, the stores are adopted')
 })
 
 t.test('a crash during the first start leaves a node that starts', async t => {
@@ -214,7 +214,7 @@ t.test('a crash during the first start leaves a node that starts', async t => {
     const next = await host.open(['a', 'b'])
     t.same([next.record.nodeId, next.isNew], [crashed.record.nodeId, point !== 'node.after-record'], point)
     await next.resize(2)
-    t.same(host.folders(next), ['a/store-1', 'b/store-2'])
+    t.same(host.folders(next), ['a/slot-1', 'b/slot-2'])
   }
   const host = new Host(t)
   const layout = await host.running(['a', 'b'], 2)
@@ -252,10 +252,10 @@ t.test('an adopted store keeps its addresses and labels, and its folder stays a 
   await last.resize(2)
   write(host.path('old/notes.txt'), '')
   last.delete(last.usable[0]!)
-  t.same(readdirSync(host.path('old')).sort(), ['NODE.json', 'NODE.lock', 'notes.txt', 'store-2'], 'only its own files are deleted')
-  fillStore(host.path('old/store-2'), 9)
+  t.same(readdirSync(host.path('old')).sort(), ['NODE.json', 'NODE.lock', 'notes.txt', 'slot-2'], 'only its own files are deleted')
+  fillStore(host.path('old/slot-2'), 9)
   last.delete({ ...last.usable[0]!, storeId: 8 })
-  t.ok(existsSync(host.path('old/store-2/db/CURRENT')), 'another store\'s data is never deleted')
+  t.ok(existsSync(host.path('old/slot-2/db/CURRENT')), 'another store\'s data is never deleted')
 })
 
 t.test('a drain releases a store only when PD has no replica on it', async t => {
@@ -289,7 +289,7 @@ t.test('a silent store is killed after a minute, and restarted with a backoff', 
   const script = 'process.on("message", ({ kind }) => kind === "stop" ? process.exit() : process.send({ kind: "serving", store: {} }))'
   const store = new StoreProcess({
     folder: '', log: () => {}, args: ['-e', script], onServing: () => {}, onFailure: ({ message }) => { failures.push(message) },
-    startMessage: () => ({ kind: 'start', nodePid: 0, values: {}, storeId: 0, cores: 1, openFiles: 0, failpoints: [] }),
+    startMessage: () => ({ kind: 'start', nodePid: 0, values: {}, file: '', storeId: 0, cores: 1, openFiles: 0, failpoints: [] }),
   })
   t.teardown(() => store.stop())
   await waitFor('the store', 60_000, () => store.state === 'serving' || undefined)
