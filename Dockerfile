@@ -1,5 +1,5 @@
 # docker build -t karst .          See docs/containers.md.
-FROM node:20-bookworm AS build
+FROM node:24-bookworm AS build
 RUN apt-get update && apt-get install -y --no-install-recommends librocksdb-dev libnghttp2-dev libzstd-dev g++ make python3 dpkg-dev
 WORKDIR /src
 COPY . .
@@ -27,9 +27,9 @@ RUN --mount=from=build,source=/out,target=/out \
 USER 10001:10001
 ENV HOME=/var/lib/karst
 WORKDIR /var/lib/karst
-EXPOSE 2379 2380 20160 21160 20180
+EXPOSE 2379 2380 20160-20175 20180 21160-21175 22160-22175
 HEALTHCHECK --interval=5s --timeout=3s --start-period=60s CMD curl -fsS -o /dev/null "${KARST_READY_URL:-http://$(hostname):20180/ready}"
-# The node is process 1. On SIGTERM a store hands over its leaders before it exits.
+# karst is process 1. On SIGTERM a node hands over the leaders of its stores before it exits.
 STOPSIGNAL SIGTERM
 ENTRYPOINT ["karst"]
 CMD ["--help"]

@@ -1,4 +1,4 @@
-# PD and three stores on one machine. See docs/containers.md.
+# PD and three nodes on one machine. See docs/containers.md.
 name: karst
 
 x-node: &node
@@ -29,22 +29,23 @@ services:
     # PD creates the cluster secret in this volume, and the stores read it.
     volumes: [pd:/var/lib/karst/data, secret:/var/lib/karst/.karst]
 
+  # These nodes share one machine, so each has a single store. On a host of its own, leave --stores out.
   store-1:
     <<: *store
     hostname: store-1
-    command: store --addr store-1:20160 --status-addr store-1:20180 --pd pd:2379 --data-dir data
+    command: node --stores 1 --addr store-1:20160 --status-addr store-1:20180 --pd pd:2379 --data-dir data
     volumes: [store-1:/var/lib/karst/data, secret:/var/lib/karst/.karst:ro]
 
   store-2:
     <<: *store
     hostname: store-2
-    command: store --addr store-2:20160 --status-addr store-2:20180 --pd pd:2379 --data-dir data
+    command: node --stores 1 --addr store-2:20160 --status-addr store-2:20180 --pd pd:2379 --data-dir data
     volumes: [store-2:/var/lib/karst/data, secret:/var/lib/karst/.karst:ro]
 
   store-3:
     <<: *store
     hostname: store-3
-    command: store --addr store-3:20160 --status-addr store-3:20180 --pd pd:2379 --data-dir data
+    command: node --stores 1 --addr store-3:20160 --status-addr store-3:20180 --pd pd:2379 --data-dir data
     volumes: [store-3:/var/lib/karst/data, secret:/var/lib/karst/.karst:ro]
 
   tidb:

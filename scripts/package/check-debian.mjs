@@ -14,6 +14,7 @@ import { packageRoot } from '../install/package-root.mjs'
 import { SetupError } from '../install/setup-error.mjs'
 import { run, runScript, withProgress } from '../install/steps.mjs'
 import { hasCommand } from '../install/system-packages.mjs'
+import { shippedMajor } from './node-runtime.mjs'
 
 /** @typedef {(command: string) => string} Shell */
 
@@ -54,20 +55,37 @@ async function withBootedSystem(root, work) {
 }
 
 /** @param {Shell} shell */
-async function checkServices(shell) {
+async function checkGuide(shell) {
   const guide = readFileSync(join(packageRoot, 'docs/install.md'), 'utf8')
   shell(/^systemctl enable --now .*/m.exec(guide)?.[0] ?? 'false')
+  assert.match(shell('karst kv put hello world; curl -fsS http://127.0.0.1:20180/status'), /"role": ?"node"/)
+  assert.equal(parseInt(shell('/opt/karst/node/node -p process.versions.node')), shippedMajor)
+  shell('systemctl disable --now karst-node@node-1; systemctl stop karst-pd@pd-1; rm -r /var/lib/karst/*; systemctl reset-failed')
+  console.log(`ok - PD and a node start on Node ${shippedMajor}, and take a write`)
+}
+
+/** @param {Shell} shell */
+async function checkServices(shell) {
+  shell('systemctl enable --now karst-pd@pd-1 karst-store@store-1 karst-store@store-2 karst-store@store-3')
   await untilItSucceeds(shell, 'karst ctl status')
   shell('karst kv put hello world')
   shell('systemctl reload karst-pd@pd-1 karst-store@store-1')
   console.log('ok - PD and three stores start, take a write and reload')
 
-  const pid = 'systemctl show --property MainPID karst-store@store-1'
-  const before = shell(pid)
+  shell('systemctl disable karst-store@store-3; systemctl enable --now karst-node@store-3; systemctl reload karst-node@store-3')
+  const running = () => shell('systemctl list-units --state=active --plain --no-legend "karst-*@*" | cut -d " " -f 1')
+    + shell('karst ctl store --json').match(/"address"[^,]*/g)?.join()
+  const units = running()
+  assert.match(units, /^karst-node@store-3.service\nkarst-pd@pd-1.service\nkarst-store@store-1.service\nkarst-store@store-2.service"/)
+  console.log('ok - a node unit adopts the store of the same name')
+
+  const pids = () => ['store@store-1', 'node@store-3'].map(unit => shell(`systemctl show --property MainPID karst-${unit}`))
+  const before = pids()
   shell('echo "# edited" >> /etc/karst/store-1.toml; logrotate --force /etc/logrotate.d/karst; dpkg --install /packages/*-2_*.deb')
-  assert.notEqual(shell(pid), before)
+  assert.ok(pids().every(pid => !before.includes(pid)))
+  assert.equal(running(), units)
   assert.equal(shell('grep -c edited /etc/karst/store-1.toml; karst kv get hello'), '1\nworld')
-  console.log('ok - an upgrade restarts the nodes, and keeps data and configuration')
+  console.log('ok - an upgrade restarts the nodes, and keeps the units, the stores, their data and their configuration')
 
   const manual = readFileSync(join(packageRoot, 'docs/operations.md'), 'utf8')
   const recover = /karst ctl recover-pd --stores [^`]+/.exec(manual)?.[0].trim().replace('10.0.0.11', '127.0.0.1') ?? 'false'
@@ -123,6 +141,7 @@ await runScript(async () => {
       [root, 'sh', '-ec', 'apt-get update; apt-get install -y --no-install-recommends curl logrotate /packages/*-1_*.deb'], folder))
     await withBootedSystem(root, async shell => {
       assert.equal(shell('command -v cc g++ make node || true'), '')
+      await checkGuide(shell)
       await checkServices(shell)
       await checkCompose(shell, root)
       shell('systemctl start karst-pd@pd-1; apt-get purge -y karst')

@@ -1,8 +1,8 @@
 // @ts-check
 // Usage: npm run pack:deb [-- FOLDER [REVISION]]
-// Builds karst_VERSION-REVISION_ARCH.deb for the Debian release that it runs on. The package holds the compiled addon and this Node.
+// Builds karst_VERSION-REVISION_ARCH.deb for the Debian release that it runs on. The package holds the compiled addon and a Node (node-runtime.mjs).
 import { execFileSync } from 'node:child_process'
-import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, readdirSync, realpathSync, rmSync, writeFileSync } from 'node:fs'
+import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join, relative, resolve } from 'node:path'
 import { manifest, packageRoot } from '../install/package-root.mjs'
@@ -10,6 +10,7 @@ import { SetupError } from '../install/setup-error.mjs'
 import { run, runScript, withProgress } from '../install/steps.mjs'
 import { hasCommand } from '../install/system-packages.mjs'
 import { neededPrograms, programFiles } from './debian-contents.mjs'
+import { copyRuntime, findRuntime } from './node-runtime.mjs'
 
 /** They build the program, and the package is already built. */
 const buildTools = ['esbuild', 'node-gyp', 'node-addon-api']
@@ -33,18 +34,13 @@ function runtimeDependencies() {
   return [...folders]
 }
 
-/** @param {string} folder  becomes /opt/karst */
-function copyProgram(folder) {
-  const ownBinary = `uws_${process.platform}_${process.arch}_${process.versions.modules}.node`
+/** @param {string} folder  becomes /opt/karst @param {string} abi  of the shipped Node */
+function copyProgram(folder, abi) {
+  const ownBinary = `uws_${process.platform}_${process.arch}_${abi}.node`
   const isNeeded = (/** @type {string} */ path) => !/\/uws_\w+\.node$/.test(path) || path.endsWith(ownBinary)
   for (const path of [...programFiles(), ...runtimeDependencies()]) {
     cpSync(join(packageRoot, path), join(folder, path), { recursive: true, verbatimSymlinks: true, filter: isNeeded })
   }
-  const node = realpathSync(process.execPath)
-  cpSync(node, join(folder, 'node/node'))
-  const license = ['../LICENSE', '../share/doc/nodejs/copyright', '../share/doc/nodejs/LICENSE']
-    .map(path => join(dirname(node), path)).find(existsSync)
-  if (license !== undefined) cpSync(license, join(folder, 'node/LICENSE'))
 }
 
 /** @param {string} root @returns {string[]} the configuration files */
@@ -63,13 +59,12 @@ function copySystemFiles(root) {
   return ['/etc/logrotate.d/karst', ...readdirSync(join(root, 'etc/karst')).map(name => `/etc/karst/${name}`)]
 }
 
-/** @param {string} folder @param {string} root @returns {string} the Debian packages that the binaries link against */
-function libraryDependencies(folder, root) {
+/** @param {string} folder @param {readonly string[]} binaries @returns {string} the Debian packages that they link against */
+function libraryDependencies(folder, binaries) {
   // dpkg-shlibdeps insists on a source package's control file.
   mkdirSync(join(folder, 'debian'))
   writeFileSync(join(folder, 'debian/control'), '')
-  const binaries = ['node/node', 'build/Release/karst.node'].map(path => relative(folder, join(root, 'opt/karst', path)))
-  return output('dpkg-shlibdeps', ['-O', '--warnings=0', ...binaries], folder).replace('shlibs:Depends=', '')
+  return output('dpkg-shlibdeps', ['-O', '--warnings=0', ...binaries.map(path => relative(folder, path))], folder).replace('shlibs:Depends=', '')
 }
 
 await runScript(async () => {
@@ -78,16 +73,18 @@ await runScript(async () => {
   const folder = mkdtempSync(join(tmpdir(), 'karst-deb-'))
   process.on('exit', () => { rmSync(folder, { recursive: true, force: true }) })
   const root = join(folder, 'root')
-  copyProgram(join(root, 'opt/karst'))
+  const runtime = await findRuntime()
+  copyProgram(join(root, 'opt/karst'), runtime.abi)
+  const binaries = [...copyRuntime(runtime, join(root, 'opt/karst/node')), join(root, 'opt/karst/build/Release/karst.node')]
   const configuration = copySystemFiles(root)
   const [version, architecture] = [`${manifest.version}-${revision}`, output('dpkg', ['--print-architecture'])]
   writeFileSync(join(root, 'DEBIAN/conffiles'), `${configuration.join('\n')}\n`)
   writeFileSync(join(root, 'DEBIAN/control'), Object.entries({
     Package: 'karst', Version: version, Architecture: architecture, Maintainer: 'The karst authors', Section: 'database', Priority: 'optional',
     'Installed-Size': parseInt(output('du', ['-sk', root])), Suggests: 'logrotate',
-    Depends: [...Object.values(neededPrograms), libraryDependencies(folder, root)].join(', '),
+    Depends: [...Object.values(neededPrograms), libraryDependencies(folder, binaries)].join(', '),
     Description: `distributed transactional key-value database\n Raft-replicated regions on RocksDB, for TiDB and TiKV's clients.\n`
-      + ` Includes Node.js ${process.versions.node}.`,
+      + ` Includes Node.js ${runtime.version}.`,
   }).map(([field, value]) => `${field}: ${value}\n`).join(''))
   // The builder's umask must not decide who can run the program.
   await run('setting modes', 'chmod', ['-R', 'u+rwX,go+rX,go-w', root], folder)

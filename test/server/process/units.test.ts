@@ -20,7 +20,7 @@ function valueOf(unit: string, key: string): string {
 }
 
 t.test('each example starts under its unit', async t => {
-  t.same(instances, ['pd-1', 'store-1', 'store-2', 'store-3'])
+  t.same(instances, ['node-1', 'pd-1', 'store-1', 'store-2', 'store-3'])
   for (const name of instances) {
     const unit = readFileSync(join(packaging, `karst-${name.replace(/-.*/, '')}@.service`), 'utf8')
     const [program, ...args] = valueOf(unit, 'ExecStart').replaceAll('%i', name).replace('/etc/karst/', `${packaging}/example/`).split(' ')
