@@ -53,11 +53,12 @@ export class Node {
 
   constructor(readonly name: string, readonly statusAddress: string, readonly home: string, readonly args: readonly string[]) {}
 
-  get commandLine(): string[] { return [...this.args, '--status-addr', this.statusAddress, '--data-dir', join(this.home, this.name)] }
+  get dataDir(): string { return join(this.home, this.name) }
+  get commandLine(): string[] { return [...this.args, '--status-addr', this.statusAddress, '--data-dir', this.dataDir] }
 
   /** @returns its ready line */
-  start(root: string): Promise<Record<string, unknown>> {
-    this.#service = startService(root, this.home, this.commandLine)
+  start(root: string, commandLine: readonly string[] = this.commandLine): Promise<Record<string, unknown>> {
+    this.#service = startService(root, this.home, commandLine)
     return this.#service.ready
   }
 

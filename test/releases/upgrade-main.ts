@@ -1,6 +1,7 @@
 /**
  * npm run upgrade [-- COMMIT]: a rolling upgrade of three PD members and three stores from a release (default: the newest) to this tree,
- * under load from that release's client. Then old clients and command lines run against the result. Exits 1 on any error or lost write.
+ * under load from that release's client. The stores end up in nodes. Then old clients and command lines run against the result.
+ * Exits 1 on any error or lost write.
  */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync } from 'node:fs'
@@ -22,24 +23,43 @@ async function cli(root: string, home: string, nodes: Nodes, ...args: string[]):
   assert.equal(code, 0, `karst ${args.join(' ')} of ${root}: ${out}${err}`)
 }
 
-async function restart(node: Node, root: string, load: UpgradeLoad): Promise<void> {
+async function restart(node: Node, root: string, load: UpgradeLoad, commandLine?: readonly string[]): Promise<void> {
   assert.equal(await node.stop(), 0, `exit code of ${node.name}`)
   await load.progress()
-  await node.start(root)
+  await node.start(root, commandLine)
   await node.untilReady()
   await load.progress()
-  const { version } = await (await node.fetch('/status')).json() as { version: string }
+  const { version, role } = await (await node.fetch('/status')).json() as { version: string; role: string }
   assert.equal(version, manifestOf(root).version)
-  console.log(`${node.name} runs ${version}; ${load.summary}`)
+  console.log(`${node.name} runs ${version} as ${role}; ${load.summary}`)
 }
 
-/** In the order of docs/upgrading.md: PD's followers, PD's leader, the stores. Before the last store, two nodes go back and forth. */
+/** Without addresses, so the node must find those of the store that it adopts. */
+const asNode = (nodes: Nodes, store: Node): string[] => ['node', '--pd', nodes.pdAddresses.join(), '--data-dir', store.dataDir]
+
+async function storesInPd(nodes: Nodes): Promise<string[]> {
+  interface Listed { store: { id: number; address: string; state_name: string } }
+  const { stores } = await (await nodes.pd[0]!.fetch('/pd/api/v1/stores')).json() as { stores: Listed[] }
+  return stores.map(({ store }) => `${store.id} ${store.address} ${store.state_name}`).sort()
+}
+
+/**
+ * In the order of docs/upgrading.md: PD's followers, PD's leader, the stores. The first store is adopted by a node straight from the old
+ * release, and the second after it has run as `karst store`. Before the last store, a member and the adopted folder go back and forth.
+ */
 async function upgrade(nodes: Nodes, previous: string, load: UpgradeLoad): Promise<void> {
   const { name: leader } = await (await nodes.pd[0]!.fetch('/pd/api/v1/leader')).json() as { name: string }
   const members = [...nodes.pd].sort((left, right) => Number(left.name === leader) - Number(right.name === leader))
-  for (const node of [...members, ...nodes.stores.slice(0, -1)]) await restart(node, currentRoot, load)
-  for (const node of [members[0]!, nodes.stores[0]!]) for (const root of [previous, currentRoot]) await restart(node, root, load)
-  await restart(nodes.stores.at(-1)!, currentRoot, load)
+  const [first, second] = nodes.stores as [Node, Node]
+  const before = await storesInPd(nodes)
+  for (const node of members) await restart(node, currentRoot, load)
+  await restart(first, currentRoot, load, asNode(nodes, first))
+  await restart(second, currentRoot, load)
+  for (const root of [previous, currentRoot]) await restart(members[0]!, root, load)
+  await restart(first, previous, load)
+  for (const store of nodes.stores) await restart(store, currentRoot, load, asNode(nodes, store))
+  assert.deepEqual(await storesInPd(nodes), before, 'the nodes have the same stores at the same addresses')
+  await restart(second, currentRoot, load, [...asNode(nodes, second), '--stores', '2'])
 }
 
 /** Many small and large requests at once. e87673d's client sends all those of one event-loop iteration as one WebSocket message. */
@@ -90,7 +110,8 @@ async function run(from: ReleaseName, home: string): Promise<void> {
     console.log(`${oldestClient}'s client: read ${load.rows.size} rows, wrote and read ${written.size}, no error`)
 
     await nodes.kill()
-    await nodes.start(currentRoot)
+    await Promise.all(nodes.all.map(node => node.start(currentRoot, nodes.stores.includes(node) ? asNode(nodes, node) : undefined)))
+    assert.equal((await storesInPd(nodes)).length, nodes.stores.length + 1)
     const current = await connect(currentRoot)
     await load.check(current)
     await checkRawRows(current, 'first/', written)

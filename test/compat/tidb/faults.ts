@@ -11,12 +11,22 @@ export async function killAndRestart(cluster: ProcessCluster, node: NodeProcess)
 }
 
 /** Runs `work` while the stores are killed in turn: the first after half a period, then one in each period. */
-export async function withStoreKills<T>(cluster: ProcessCluster, periodMs: number, work: () => Promise<T>): Promise<T> {
+export function withStoreKills<T>(cluster: ProcessCluster, periodMs: number, work: () => Promise<T>): Promise<T> {
+  return withKills('stores', cluster.stores, periodMs, work, node => cluster.kill(node), node => { cluster.launch(node) })
+}
+
+export async function withKills<T>(
+  what: string, nodes: readonly NodeProcess[], periodMs: number, work: () => Promise<T>,
+  kill: (node: NodeProcess) => Promise<unknown>, launch: (node: NodeProcess) => void,
+): Promise<T> {
   const over = new AbortController()
   let kills = 0
   const killing = (async () => {
     while (await sleep(kills === 0 ? periodMs / 2 : periodMs - downMs, true, { signal: over.signal }).catch(() => false)) {
-      await killAndRestart(cluster, cluster.stores[kills++ % cluster.stores.length]!)
+      const node = nodes[kills++ % nodes.length]!
+      await kill(node)
+      await sleep(downMs)
+      launch(node)
     }
   })()
   let result: T
@@ -26,8 +36,8 @@ export async function withStoreKills<T>(cluster: ProcessCluster, periodMs: numbe
     over.abort()
     await killing
   }
-  console.log(`# stores killed: ${kills}`)
-  if (kills === 0) throw new Error('the run ended before a store was killed')
+  console.log(`# ${what} killed: ${kills}`)
+  if (kills === 0) throw new Error(`the run ended before any of the ${what} was killed`)
   return result
 }
 

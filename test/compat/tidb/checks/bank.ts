@@ -1,72 +1,13 @@
-import assert from 'node:assert/strict'
-import { randomInt } from 'node:crypto'
 import { parseArgs } from 'node:util'
-import type { TidbProcess } from '../../../../src/server/tidb/tidb-process.js'
+import { runBank } from '../bank.js'
 import { withStoreKills } from '../faults.js'
-import { connectSql, rows, scalar, Testbed } from '../kit.js'
-import type { Sql } from '../kit.js'
+import { Testbed } from '../kit.js'
 import type { Check } from '../main.js'
-
-const accounts = 100
-const opening = 1_000
-const total = String(accounts * opening)
-
-/** Repeats `step` until the time is over. After a SQL error, which may be an unknown outcome, it reconnects. */
-async function keepRunning(tidb: TidbProcess, untilMs: number, errors: Map<string, number>, step: (sql: Sql) => Promise<void>): Promise<void> {
-  while (performance.now() < untilMs) {
-    const sql = await connectSql(tidb)
-    try {
-      while (performance.now() < untilMs) await step(sql)
-    } catch (error) {
-      if (error instanceof assert.AssertionError) throw error
-      const cause = String(error).replace(/\d+/g, 'N').substring(0, 80)
-      errors.set(cause, (errors.get(cause) ?? 0) + 1)
-    } finally {
-      sql.destroy()
-    }
-  }
-}
 
 export const check: Check = {
   about: 'bank transfers through two TiDB servers while stores are killed [--seconds 60]', isDefault: true,
   run: args => Testbed.run(async testbed => {
     const seconds = Number(parseArgs({ args, options: { seconds: { type: 'string' } } }).values.seconds ?? 60)
-    const servers = [await testbed.startTidb(), await testbed.startTidb()]
-    const sql = await connectSql(servers[0]!)
-    await sql.query(`create table accounts (id int primary key, balance bigint, key (balance));
-      create table transfers (id int primary key, payer int, payee int, amount int);
-      insert into accounts values ${Array.from({ length: accounts }, (_, id) => `(${id}, ${opening})`).join()};
-      split table accounts by (25), (50), (75)`)
-    const acknowledged: number[] = []
-    const errors = new Map<string, number>()
-    let [nextId, audits] = [0, 0]
-    const transfer = async (session: Sql): Promise<void> => {
-      const [id, payer, payee, amount] = [nextId++, randomInt(accounts), randomInt(accounts), randomInt(1, 50)]
-      await session.query(`begin ${id % 4 === 0 ? 'optimistic' : 'pessimistic'}; update accounts set balance = balance - ${amount} where id = ${payer};
-        update accounts set balance = balance + ${amount} where id = ${payee}; insert into transfers values (${id}, ${payer}, ${payee}, ${amount})`)
-      await session.query('commit')
-      acknowledged.push(id)
-    }
-    const audit = async (session: Sql): Promise<void> => {
-      assert.equal(await scalar(session, `select sum(balance) from accounts ${audits++ % 2 === 0 ? 'use' : 'ignore'} index (balance)`), total)
-    }
-    const untilMs = performance.now() + seconds * 1_000
-    await withStoreKills(testbed.cluster!, 15_000, () =>
-      Promise.all(servers.flatMap(tidb => [transfer, transfer, transfer, audit].map(step => keepRunning(tidb, untilMs, errors, step)))))
-    console.log(`# ${acknowledged.length} transfers acknowledged, ${audits} audits`)
-    for (const [cause, count] of errors) console.log(`# ${count} × ${cause}`)
-
-    const stored = (await rows(sql, 'select * from transfers')).map(row => row.map(Number) as [number, number, number, number])
-    const present = new Set(stored.map(([id]) => id))
-    assert.ok(acknowledged.length > 0)
-    assert.deepEqual(acknowledged.filter(id => !present.has(id)), [], 'acknowledged transfers are missing')
-    const expected = new Array<number>(accounts).fill(opening)
-    for (const [, payer, payee, amount] of stored) {
-      expected[payer]! -= amount
-      expected[payee]! += amount
-    }
-    assert.deepEqual((await rows(sql, 'select balance from accounts order by id')).map(([balance]) => Number(balance)), expected)
-    await sql.query('admin check table accounts, transfers')
-    await sql.end()
+    await runBank(testbed, seconds, work => withStoreKills(testbed.cluster!, 15_000, work))
   }),
 }
