@@ -192,7 +192,7 @@ interface ClientSettings {
 }
 /** A cluster that runs in this process. Stores and PD members are selected by their index, from 0. */
 interface Cluster {
-    /** For karst's clients and for TiKV's. */
+    /** PD's addresses, for karst's clients and for TiKV's. */
     readonly pdAddresses: readonly string[];
     /** The HTTP address of each PD member. The dashboard is at `/`. */
     readonly pdStatusAddresses: readonly string[];
@@ -218,7 +218,7 @@ interface Cluster {
 }
 
 /** The `code` of a StartupError: why a node cannot start or continue. It also determines the process's exit code. */
-type StartupCode = 'dataDirInUse' | 'dataDirForeign' | 'dataDirDamaged' | 'dataDirFull' | 'clusterMismatch' | 'storeTombstone' | 'storeRefused' | 'memberRefused' | 'stopped' | 'addressInUse' | 'config' | 'pdUnavailable' | 'notSettled' | 'openFiles' | 'dataDirTooNew' | 'tidb';
+type StartupCode = 'dataDirInUse' | 'dataDirForeign' | 'dataDirDamaged' | 'dataDirFull' | 'clusterMismatch' | 'storeTombstone' | 'storeRefused' | 'memberRefused' | 'stopped' | 'addressInUse' | 'config' | 'pdUnavailable' | 'notSettled' | 'openFiles' | 'dataDirTooNew' | 'tidb' | 'dataDirMissing' | 'storeFailed';
 declare class StartupError extends Error {
     readonly code: StartupCode;
     readonly name = "StartupError";

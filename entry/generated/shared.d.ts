@@ -127,14 +127,16 @@ interface Clock {
     wallMs(): number;
     /** The CPU time of this thread in fractional milliseconds. Absent if it cannot be measured. */
     readonly cpuMs?: (() => number) | undefined;
+    /** The total time in which this node's event loop could not have done more work. Absent if it is not measured. */
+    readonly busyMs?: (() => number) | undefined;
 }
 interface Timer {
     cancel(): void;
 }
 interface Random {
-    /** Uniform in [0, 1). */
+    /** Returns a uniform random number in [0, 1). */
     float(): number;
-    /** Uniform integer in [0, bound). */
+    /** Returns a uniform random integer in [0, bound). */
     below(bound: number): number;
     bytes(count: number): Uint8Array;
 }
@@ -349,7 +351,7 @@ type ServerError = RegionError | UndeterminedError$1 | RequestError;
  */
 interface LedSummary {
     readonly count: number;
-    /** 32 bits. */
+    /** A 32-bit digest of the regions. */
     readonly digest: number;
 }
 
@@ -440,13 +442,13 @@ declare class RequestTrace {
 interface RequestContext {
     readonly regionId: RegionId;
     readonly epoch: Epoch;
-    /** 0 if unknown. */
+    /** The peer's id; 0 if unknown. */
     readonly peerId: PeerId;
     /** The time limit from the request's arrival, after which the server stops working on it. 0: the server's default. */
     readonly timeoutMs: number;
     /** Rarely used fields, kept separate so that other requests do not pay for them. */
     readonly extras?: RequestExtras | undefined;
-    /** Not sent over the wire. The store that serves the request adds it. */
+    /** The request's trace. It is not sent over the wire: the store that serves the request adds it. */
     readonly trace?: RequestTrace | undefined;
 }
 interface RequestExtras {
@@ -593,7 +595,7 @@ interface GcStatus {
     readonly lifeTimeMs: number;
     /** PD's current timestamp. */
     readonly now: Ts;
-    /** Lowest timestamp first. */
+    /** The barriers, lowest timestamp first. */
     readonly barriers: readonly GcBarrier[];
     /** A description of what holds the safe point back, or '' if nothing does. */
     readonly heldBy: string;
@@ -626,7 +628,7 @@ type AbortReason =
  | 'PessimisticLockRolledBack'
 /** An optimistic prewrite found a pessimistic lock of its own transaction, or the reverse. */
  | 'LockTypeNotMatch'
-/** commit_ts <= start_ts. */
+/** The commit timestamp is not above the start timestamp. */
  | 'InvalidTxnTso'
 /** The timestamp is ahead of PD's. Recording it would push other transactions' commit timestamps into the future. */
  | 'InvalidMaxTsUpdate' | 'InvalidRequest';
@@ -927,6 +929,8 @@ interface StoreLoad extends Flow {
     readonly syncMs: number;
     readonly applyMs: number;
     readonly isStopping: boolean;
+    /** How much of the last seconds the event loop was busy, from 1 to 100. Absent if the store does not measure it. */
+    readonly busyPercent?: number | undefined;
 }
 interface SchedulerStatus {
     readonly name: string;
@@ -952,7 +956,7 @@ interface StoreStatus {
     readonly regionBytes: number;
     /** Requests per second to its leaders. */
     readonly requests: number;
-    /** From 1 to 100; at 100 the store counts as slow. 0: unknown. */
+    /** The slow score, from 1 to 100; at 100 the store counts as slow. 0: unknown. */
     readonly slowScore: number;
     /** The store limit, in regions per minute. */
     readonly limit: number;
@@ -1011,7 +1015,7 @@ interface Explanation {
     readonly facts: readonly string[];
     /** For a store: what would prevent draining it. */
     readonly obstacles: readonly string[];
-    /** Newest first. */
+    /** The decisions, newest first. */
     readonly decisions: readonly DecisionRecord[];
 }
 interface HotRegion extends RegionFlow {
@@ -1114,7 +1118,7 @@ interface Mutation {
     /** Insert is a Put that requires the key to be absent. CheckNotExists requires the same and writes nothing. */
     readonly op: 'Put' | 'Del' | 'Lock' | 'Insert' | 'CheckNotExists';
     readonly key: Uint8Array;
-    /** For Put and Insert. */
+    /** The value, for Put and Insert. */
     readonly value: Uint8Array;
     readonly assertion: Assertion;
     /**
@@ -1339,7 +1343,7 @@ interface TxnRequests {
     KvCommit: InRegion & CommitRequest;
     KvCleanup: InRegion & CleanupRequest;
     KvBatchRollback: InRegion & BatchRollbackRequest;
-    /** In engine keys. */
+    /** The bounds are engine keys. */
     KvScanLock: InRegion & {
         readonly start: Uint8Array;
         readonly end: Uint8Array;
@@ -1476,7 +1480,7 @@ interface TxnResponses {
             readonly chain: readonly WaitForEntry[];
         }[];
     };
-    /** Longest first. */
+    /** The lock queues, longest first. */
     ListLockWaits: {
         readonly queues: readonly LockQueue[];
     };
@@ -1527,7 +1531,7 @@ interface ReplicaReport {
     readonly peerId: PeerId;
     readonly lastTerm: number;
     readonly lastIndex: number;
-    /** Its log has entries that can be applied but have not been. */
+    /** The replica's log has entries that can be applied but have not been. */
     readonly hasTail: boolean;
     readonly isLeader: boolean;
     readonly isDamaged: boolean;
@@ -1607,7 +1611,7 @@ interface RequestLatencies extends Latencies {
     readonly kind: string;
     /** How many of `count` returned a ServerError. */
     readonly errors: number;
-    /** Those of `buckets` that failed, with a ServerError or a key error. Absent from release 290b2f5. */
+    /** The requests of `buckets` that failed, with a ServerError or a key error. Absent from version 0.1.0. */
     readonly failedBuckets?: readonly number[] | undefined;
 }
 interface ProcessLoad {
@@ -1642,7 +1646,7 @@ interface StoreVitals {
     readonly slowThresholdMs: number;
     /** The kinds of request that were received at least once. */
     readonly requests: readonly RequestLatencies[];
-    /** Slowest first. */
+    /** The slow requests, slowest first. */
     readonly slow: readonly SlowRequest[];
     readonly process?: ProcessLoad | undefined;
     readonly coprocessor?: CoprocessorLoad | undefined;
@@ -1703,7 +1707,7 @@ interface PeerLink {
     readonly storeId: StoreId;
     /** The lowest of the latest samples. 0: not measured yet. */
     readonly rttMs: number;
-    /** After compression. */
+    /** The bytes sent, after compression. */
     readonly sentBytes: number;
     readonly receivedBytes: number;
     /** How many more bytes would have been sent without compression. */
@@ -1737,7 +1741,7 @@ interface StoreStats {
     readonly heldBy: HoldingLock | undefined;
     readonly load?: StoreLoad | undefined;
     readonly traffic?: Traffic | undefined;
-    /** It has a lock or a commit record in the V1 key view. */
+    /** The store has a lock or a commit record in the V1 key view. */
     readonly hasV1Transactions?: boolean;
     readonly links?: readonly PeerLink[] | undefined;
     /** The stores whose connection to this one was interrupted recently. */
@@ -1787,6 +1791,8 @@ type Operator = {
     readonly regionId: RegionId;
     readonly epoch: Epoch;
     readonly keys: readonly Uint8Array[];
+    /** Instead of keys: the leader chooses keys that divide the region's requests in these proportions, if there are any. */
+    readonly loadShares?: readonly number[];
 }
 /** Merges the region into `target`, an adjacent region with replicas on the same stores. */
  | {
@@ -1818,7 +1824,7 @@ interface StoreHealth {
     readonly isLowSpace: boolean;
     /** How far its wall clock is ahead of PD's. */
     readonly clockAheadMs: number;
-    /** From its last heartbeat. All zero if there has been none. */
+    /** The store's statistics, from its last heartbeat. All zero if there has been none. */
     readonly stats: StoreStats;
 }
 /** One problem. `kind` is machine-readable, `subject` is an id or 0, and `text` is a sentence for people. */
@@ -1877,11 +1883,11 @@ interface PeerInfo {
 interface StoreSurvey {
     readonly clusterId: bigint;
     readonly store: StoreMeta;
-    /** The incarnation that PD has on record for it. 0: none. */
+    /** The incarnation that PD has on record for the store. 0: none. */
     readonly incarnation: number;
     /** The highest PD generation that it has accepted. */
     readonly generation: number;
-    /** The PD members that currently respond to it. */
+    /** The PD members that currently respond to the store. */
     readonly pdAnswers: readonly string[];
     /** All stores except tombstones, as PD last reported them. Empty if PD has not responded since this store started. */
     readonly knownStores: readonly StoreMeta[];
@@ -2228,7 +2234,7 @@ interface RpcChannel {
     onSilent?: (() => void) | undefined;
     /** Closes the connection as if it had failed. Calls that were sent have an unknown outcome. The next call reconnects. */
     breakOff?(reason: string): void;
-    /** Never rejects. Calls made in one event-loop iteration are sent together. */
+    /** Sends a request. Never rejects. Calls made in one event-loop iteration are sent together. */
     call<N extends RpcName>(name: N, request: Requests[N], options: CallOptions): Promise<CallResult<N>>;
     /** Like `call`, without a promise, for hot paths. `done` runs exactly once, and never before `send` returns. */
     send<N extends RpcName>(name: N, request: Requests[N], options: CallOptions, done: (result: CallResult<N>) => void): void;
@@ -2245,14 +2251,14 @@ interface StoreIncarnation {
 interface GcBarrierRequest {
     readonly owner: string;
     readonly ts: Ts;
-    /** Whole milliseconds. */
+    /** The TTL in whole milliseconds. */
     readonly ttlMs: number;
-    /** Shown to operators who check what holds back garbage collection. */
+    /** A reason that is shown to operators who check what holds back garbage collection. */
     readonly reason: string;
 }
 /** What a client knows about its way to PD. */
 interface PdPath {
-    /** To the leader; undefined until it has been measured. */
+    /** The round-trip time to the leader; undefined until it has been measured. */
     readonly roundTripMs: number | undefined;
     /** How many requests went through another member. */
     readonly forwardedRequests: number;
@@ -2541,7 +2547,7 @@ declare class StorePool {
 declare class LocalStores {
     #private;
     constructor(pool: StorePool);
-    /** undefined if none of them has a replica there. */
+    /** Finds a route through the local stores; undefined if none of them has a replica there. */
     route({ key, isBefore }: Place): Promise<RegionRoute | undefined>;
     /** A store's estimate of PD's time. */
     time(): Promise<Ts | undefined>;
@@ -2897,7 +2903,7 @@ declare class Background {
     #private;
     constructor(tasksMax?: number);
     get isIdle(): boolean;
-    /** A caller that adds a task now should wait for it. */
+    /** The task limit is reached, so a caller that adds a task now should wait for that task. */
     get isFull(): boolean;
     /** @returns when the task has ended; never rejects */
     run(task: () => Promise<unknown>): Promise<void>;
@@ -3012,7 +3018,7 @@ interface BatchShape<N extends RpcName> {
 type TxnRpc = keyof TxnRequests;
 /** The deadline of an operation, shared by all its requests. */
 interface Deadline {
-    /** Monotonic time. */
+    /** The deadline, in monotonic time. */
     readonly atMs: number;
     /** The timeout that the caller passed, for the error message. */
     readonly timeoutMs: number;
@@ -3536,7 +3542,7 @@ declare class Listener {
     /** Called when `poll` has a new result. */
     onNews: (() => void) | undefined;
     constructor(from: Ts, leave: () => void);
-    hear(heard: Heard): void;
+    onPoll(heard: Heard): void;
     /** `poll` returns the error after the batches that are waiting. The first error stays. */
     end(error: Error): void;
     /** Drops the batches that are waiting. */
@@ -3617,7 +3623,7 @@ interface ClientOptions {
 /** The dependencies of a client. The simulator and tests supply their own. */
 interface ClientParts {
     readonly env: Env;
-    /** Closed with the client. */
+    /** The PD client, which is closed with the client. */
     readonly pd: PdClient;
     readonly openChannel: (address: string) => RpcChannel;
     /** Lets the client reach a store through another one. Default: it does not. */

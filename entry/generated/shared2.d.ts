@@ -21,7 +21,7 @@ interface Connection {
     readonly pd: PdClient;
     /** One channel per address, closed with the connection. */
     channel(address: string): RpcChannel;
-    /** Idempotent. */
+    /** Closes the connection. Idempotent. */
     close(): void;
 }
 interface ConnectOptions {
@@ -218,7 +218,7 @@ type NullIn<Other> = Other extends Expr<infer T> ? Extract<T, null> : never;
 declare class Aggregate<T> {
     readonly name: 'count' | 'sum' | 'avg' | 'min' | 'max';
     readonly argument: Term;
-    /** Only the compiler uses it. */
+    /** Carries the value type for the compiler; it has no value at run time. */
     readonly valueType?: T;
     constructor(name: 'count' | 'sum' | 'avg' | 'min' | 'max', argument: Term);
 }
@@ -228,7 +228,7 @@ declare const count: () => Aggregate<number>;
 declare class Expr<T> {
     #private;
     readonly term: Term;
-    /** Only the compiler uses it. */
+    /** Carries the value type for the compiler; it has no value at run time. */
     readonly valueType?: T;
     constructor(term: Term);
     eq(other: Operand<T>): Condition;
@@ -237,7 +237,7 @@ declare class Expr<T> {
     lte(other: Operand<T>): Condition;
     gt(other: Operand<T>): Condition;
     gte(other: Operand<T>): Condition;
-    /** Includes both ends. */
+    /** True for values in the range, including both ends. */
     between(low: Operand<T>, high: Operand<T>): Condition;
     in(values: readonly NonNullable<T>[]): Condition;
     isNull(): Expr<boolean>;
@@ -267,7 +267,7 @@ declare class Expr<T> {
 declare class KeyOrder {
     readonly index?: Index | undefined;
     readonly prefix: string;
-    /** The key holds these, and sorts by them. */
+    /** The columns that the key holds and sorts by. */
     readonly columns: readonly Column[];
     /** The key is a single integer, which is stored without a type flag. */
     readonly isHandle: boolean;
@@ -292,7 +292,7 @@ interface SortKey {
 interface Aggregation {
     /** The statement's fields are the group keys. The result has those, and then these. */
     readonly aggregates: ReadonlyMap<string, Aggregate<unknown>>;
-    /** By the offset in the result. */
+    /** The sort keys, each identified by its offset in the result. */
     readonly orderBy: readonly {
         readonly offset: number;
         readonly descending: boolean;
@@ -352,7 +352,7 @@ declare class QueryRows<Row> implements AsyncIterable<Row> {
     constructor(statement: Statement, access: () => ReadAccess);
     /** Yields the rows in arrays, which is the fastest way to read many. No page is empty. */
     pages(options?: QueryOptions): AsyncGenerator<Row[], void, undefined>;
-    /** For `for await`, with options. */
+    /** Iterates over the rows with `for await`, with options. */
     rows(options?: QueryOptions): AsyncGenerator<Row, void, undefined>;
     [Symbol.asyncIterator](): AsyncGenerator<Row, void, undefined>;
     /** Returns all rows in one array. Set a limit unless you know that they are few. */
@@ -377,7 +377,7 @@ declare class Query<Row> extends QueryRows<Row> {
     static of<Row>(layout: Layout, access: () => ReadAccess): Query<Row>;
     /** Keeps the rows for which the condition is true: `where(row => row.price.gt(5))`. Further calls add to it. */
     where(build: (row: Fields<Row>) => Condition): Query<Row>;
-    /** Keeps these columns. */
+    /** Keeps only the named columns. */
     select<Name extends keyof Row & string>(...names: Name[]): Query<Picked<Row, Name>>;
     /** Computes new columns. Later calls refer to these. */
     select<Shape extends Readonly<Record<string, Expr<unknown>>>>(build: (row: Fields<Row>) => Shape): Query<Computed<Shape>>;

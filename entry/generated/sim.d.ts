@@ -59,7 +59,7 @@ interface Dice {
     /** A shuffled copy. */
     shuffled<T>(list: readonly T[]): T[];
 }
-/** Simulated time. */
+/** A clock that shows simulated time. */
 interface ProgramClock {
     /** Like `Date.now`: milliseconds since 1970. */
     now(): number;
