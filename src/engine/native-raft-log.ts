@@ -124,6 +124,10 @@ export class NativeRaftLog implements RaftLog {
 
   entries(regionId: RegionId, low: LogIndex, high: LogIndex, bytesMax: number): Entry[] {
     this.#assertOpen()
+    return this.#index.cached(regionId, low, high, bytesMax) ?? this.#storedEntries(regionId, low, high, bytesMax)
+  }
+
+  #storedEntries(regionId: RegionId, low: LogIndex, high: LogIndex, bytesMax: number): Entry[] {
     this.#index.assertHas(regionId, low, high)
     const firstCached = this.#index.firstCached(regionId)
     const entries: Entry[] = []

@@ -98,7 +98,11 @@ export class RegionIndex {
   }
 
   apply(ops: readonly LogOp[]): void {
-    for (const op of ops) this.#applyOne(op)
+    for (let at = 0; at < ops.length; at++) {
+      const op = ops[at]!
+      if (op.kind === 'entries') this.#append(this.#own(op.regionId), op.entries)
+      else this.#applyOne(op)
+    }
     if (this.#cachedBytes > this.cacheBytesMax) this.#evict()
     if (this.#appended.length > 2 * this.#cachedEntries + appendedSlackMax) this.#shrinkAppended()
   }
@@ -164,6 +168,22 @@ export class RegionIndex {
       () => `region ${regionId} has not all entries [${low}, ${high})`)
   }
 
+  /** The entries of [low, high) that fit into bytesMax, at least one; undefined unless the whole range is cached. */
+  // hot path: bench targets put-100
+  cached(regionId: RegionId, low: number, high: number, bytesMax: number): Entry[] | undefined {
+    const region = this.#regions.get(regionId)
+    if (region === undefined || low >= high || high > region.lastIndex + 1) return undefined
+    const { cached } = region
+    const from = cached.length - 1 - (region.lastIndex - low)
+    if (from < region.head) return undefined
+    let to = from + 1
+    for (let bytes = cached[from]!.data.length; to < from + high - low; to++) {
+      bytes += cached[to]!.data.length
+      if (bytes > bytesMax) break
+    }
+    return cached.slice(from, to) as Entry[]
+  }
+
   /** Adds the entries [low, high) to `to` while they fit. Requires `low` >= firstCached. @param bytes the size of what `to` already has */
   takeCached(regionId: RegionId, low: number, high: number, bytesMax: number, to: Entry[], bytes: number): void {
     const region = this.#regions.get(regionId)!
@@ -177,10 +197,9 @@ export class RegionIndex {
     }
   }
 
-  #applyOne(op: LogOp): void {
+  #applyOne(op: Exclude<LogOp, { kind: 'entries' }>): void {
     const region = this.#own(op.regionId)
     switch (op.kind) {
-      case 'entries': this.#append(region, op.entries); break
       case 'hardState': region.hardState = op.hardState; break
       case 'state':
         if (op.bytes.length === 0) region.states.delete(op.stateKind)
@@ -212,8 +231,9 @@ export class RegionIndex {
     const first = entries[0]!.index
     assert(first > region.truncatedIndex && first <= region.lastIndex + 1,
       () => `region ${region.regionId}: entry ${first} does not follow (${region.truncatedIndex}, ${region.lastIndex}]`)
-    this.#dropFrom(region, first)
-    for (const entry of entries) {
+    if (first <= region.lastIndex) this.#dropFrom(region, first)
+    for (let at = 0; at < entries.length; at++) {
+      const entry = entries[at]!
       const run = region.runs[region.runs.length - 1]
       if (run === undefined || run.term !== entry.term) region.runs.push({ index: entry.index, term: entry.term })
       region.cached.push(entry)

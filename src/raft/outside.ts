@@ -35,6 +35,16 @@ export function implausibility(raft: Raft, asked: Message): string | undefined {
   return mistakeOf(raft, asked)
 }
 
+/**
+ * Whether an append or acknowledgement continues the current leader's replication, so that `implausibility` would accept it. The caller
+ * must have checked its form: numbers in range, and consecutive entries that have the message's term, as the entry before them does.
+ */
+export function isPlausibleSteady({ id, term, role, lead, log }: Raft, asked: Message): boolean {
+  if (asked.term !== term || asked.to !== id || asked.from === id || asked.index > log.lastIndex()) return false
+  if (asked.type === MessageType.Append) return role === 'follower' && asked.from === lead
+  return asked.type === MessageType.AppendResponse && role === 'leader'
+}
+
 function areNumbers({ from, term, logTerm, index, commit, vote, rejectHint }: Message): boolean {
   return isCount(from) && isCount(term) && isCount(logTerm) && isCount(index) && isCount(commit)
     && isCount(vote) && isCount(rejectHint)

@@ -1,7 +1,7 @@
 // A leader's tick and message handlers.
-import { noNode } from './message.js'
-import { MessageType } from './types.js'
-import type { Message } from './types.js'
+import { entry, noNode } from './message.js'
+import { EntryType, MessageType } from './types.js'
+import type { Entry, Message } from './types.js'
 import type { Handler, HandlerTable, Raft, StepResult } from './raft.js'
 import type { DropReason } from './trace.js'
 import type { Progress } from './tracker/progress.js'
@@ -41,15 +41,27 @@ function dropReason(raft: Raft): DropReason | undefined {
 }
 
 function onPropose(raft: Raft, asked: Message): StepResult {
-  let reason = dropReason(raft)
-  if (reason === undefined) {
-    const { entries, refused } = withCheckedConfChanges(raft, asked.entries)
-    if (appendEntries(raft, entries)) {
-      broadcastAppend(raft)
-      return refused ? 'refused' : 'ok'
-    }
-    reason = 'uncommittedLimit'
-  }
+  const reason = dropReason(raft)
+  if (reason !== undefined) return dropped(raft, reason)
+  const { entries, refused } = withCheckedConfChanges(raft, asked.entries)
+  const result = replicate(raft, entries)
+  return refused && result === 'ok' ? 'refused' : result
+}
+
+/** Handles a leader's own proposal of one normal entry, which needs no message and no check for configuration changes. */
+// hot path: bench targets put-100
+export function proposeData(raft: Raft, data: Uint8Array): 'ok' | 'dropped' {
+  const reason = dropReason(raft)
+  return reason === undefined ? replicate(raft, [entry({ term: 0, index: 0 }, EntryType.Normal, data)]) : dropped(raft, reason)
+}
+
+function replicate(raft: Raft, entries: readonly Entry[]): 'ok' | 'dropped' {
+  if (!appendEntries(raft, entries)) return dropped(raft, 'uncommittedLimit')
+  broadcastAppend(raft)
+  return 'ok'
+}
+
+function dropped(raft: Raft, reason: DropReason): 'dropped' {
   raft.trace?.({ kind: 'proposalDropped', reason })
   return 'dropped'
 }
@@ -82,7 +94,7 @@ function onAppendResponse(raft: Raft, answer: Message, from: Progress): void {
     from.becomeReplicate()
   }
   const other = from.id !== raft.id
-  if (maybeCommit(raft)) {
+  if (answer.index > raft.log.committed && maybeCommit(raft)) {
     releasePendingReads(raft)
     if (!raft.defersCommits) broadcastAppend(raft)
   } else if (other && !raft.defersCommits && from.canBumpCommit(raft.log.committed)) {
@@ -90,7 +102,7 @@ function onAppendResponse(raft: Raft, answer: Message, from: Progress): void {
   }
   if (!other) return
   // The acknowledgement may have freed several slots of the in-flight window.
-  while (maybeSendAppend(raft, from, false)) continue
+  while (from.next <= raft.log.lastIndex() && maybeSendAppend(raft, from, false)) continue
   if (from.id === raft.leadTransferee && from.match === raft.log.lastIndex()) sendTimeoutNow(raft, from)
 }
 

@@ -28,7 +28,7 @@ export class RaftLog {
   }
 
   firstIndex(): number { return this.unstable.firstIndex() ?? this.storage.firstIndex() }
-  lastIndex(): number { return this.unstable.lastIndex() ?? this.storage.lastIndex() }
+  lastIndex(): number { return this.unstable.endIndex }
   lastTerm(): number {
     const term = this.term(this.lastIndex())
     assert(typeof term === 'number', 'the last entry has no term')
@@ -37,11 +37,17 @@ export class RaftLog {
 
   /** Known for [firstIndex - 1, lastIndex]: the entry before the first is needed to match appends. */
   term(index: number): number | 'compacted' | 'unavailable' {
+    const { tailIndex, tailTerm, endIndex } = this.unstable
+    if (index > endIndex) return 'unavailable'
+    // Only applied entries can have been compacted.
+    return tailIndex > 0 && index >= tailIndex && index >= this.applied ? tailTerm : this.#olderTerm(index)
+  }
+
+  #olderTerm(index: number): number | 'compacted' | 'unavailable' {
     const unstable = this.unstable.term(index)
     if (unstable !== undefined) return unstable
-    // Storage checks its own bounds, but an unstable snapshot or unstable entries override them.
+    // Storage checks its own bounds, but an unstable snapshot overrides them.
     if (index + 1 < (this.unstable.firstIndex() ?? 0)) return 'compacted'
-    if (index > (this.unstable.lastIndex() ?? index)) return 'unavailable'
     return this.storage.term(asIndex(index))
   }
 
@@ -172,7 +178,7 @@ export class RaftLog {
   /** The entries in [low, high) that fit into bytesMax; at least one. */
   slice(low: number, high: number, bytesMax: number): readonly Entry[] | 'compacted' {
     assert(low <= high, 'slice ends before it begins')
-    if (low < this.firstIndex()) return 'compacted'
+    if ((low <= this.applied || this.hasPendingSnapshot) && low < this.firstIndex()) return 'compacted'
     assert(high <= this.lastIndex() + 1, 'slice beyond the last index')
     if (low === high) return noEntries
     const offset = this.unstable.offset

@@ -7,10 +7,11 @@ import {
   draft, entriesBytes, entry, isLocalMessage, isLocalTarget, isResponse, message, noEntries, noNode,
 } from './message.js'
 import { asIndex, asTerm } from './numbers.js'
-import { implausibility } from './outside.js'
+import { implausibility, isPlausibleSteady } from './outside.js'
 import { applyConfChange, confChangeRefusal } from './raft-confchange.js'
 import type { ConfChangeRefusal } from './raft-confchange.js'
 import { maybeSendSnapshot, sendWithheld, withhold } from './raft-replication.js'
+import { proposeData } from './raft-leader.js'
 import { dueTick, resume, step, tick } from './raft-step.js'
 import { Raft } from './raft.js'
 import type { ReadState, StepResult } from './raft.js'
@@ -66,6 +67,19 @@ export interface Ready {
   readonly mustSync: boolean
 }
 
+/** The work of a Ready with asynchronous writes, without its StorageAppend message. See RawNode.steadyReady. */
+export interface SteadyReady {
+  /** To be sent at once. */
+  readonly messages: readonly Message[]
+  /** To be synced, in order with the writes of other Readys. */
+  readonly entries: readonly Entry[]
+  /** To be delivered when `entries` are durable; empty without entries. */
+  readonly responses: readonly Message[]
+  readonly isCommitNew: boolean
+  /** Like a StorageApply message. */
+  readonly apply: Pick<Message, 'entries' | 'responses'> | undefined
+}
+
 const noReadStates: readonly ReadState[] = []
 const noMessages: readonly Message[] = []
 
@@ -78,7 +92,7 @@ export class RawNode {
   readonly #asyncWrites: boolean
   #previousLead: NodeId
   #previousRole: Role
-  #previousHard: HardState
+  readonly #previousHard: { -readonly [Field in keyof HardState]: HardState[Field] }
   /** With synchronous storage, the messages that advance() steps. */
   #stepsOnAdvance: Message[] = []
 
@@ -143,7 +157,7 @@ export class RawNode {
 
   /** @param data kept, not copied */
   propose(data: Uint8Array): ProposeResult {
-    return this.#propose(EntryType.Normal, data)
+    return this.#raft.role === 'leader' ? proposeData(this.#raft, data) : this.#propose(EntryType.Normal, data)
   }
 
   proposeConfChange(change: ConfChange | ConfChangeV2): ProposeResult {
@@ -177,6 +191,16 @@ export class RawNode {
     const mistake = implausibility(this.#raft, asked)
     if (mistake === undefined) this.step(asked)
     return mistake
+  }
+
+  /**
+   * Like `receive`, for an append or acknowledgement whose form the caller has checked (see `isPlausibleSteady`).
+   * @returns false, without stepping it, if it needs the checks of `receive`
+   */
+  receiveSteady(asked: Message): boolean {
+    if (!isPlausibleSteady(this.#raft, asked)) return false
+    step(this.#raft, asked)
+    return true
   }
 
   /** Steps a message from local storage or from a trusted node, without validating its contents. */
@@ -310,6 +334,42 @@ export class RawNode {
     return ready
   }
 
+  /**
+   * A cheaper ready() for asynchronous writes, when only entries and the commit index have changed.
+   * @returns undefined, without any effect, if ready() is needed
+   */
+  // hot path: bench targets put-100
+  steadyReady(): SteadyReady | undefined {
+    const raft = this.#raft
+    const { log, messages, messagesAfterAppend } = raft
+    const { unstable } = log
+    const previous = this.#previousHard
+    const isSame = raft.term === previous.term && raft.vote === previous.vote && raft.role === this.#previousRole
+      && raft.lead === this.#previousLead
+    if (!isSame || !this.#asyncWrites || unstable.snapshot !== undefined || raft.readStates.length > 0) return undefined
+    let entries = noEntries
+    let responses = noMessages
+    if (unstable.hasNext) {
+      entries = unstable.nextEntries()
+      unstable.acceptInProgress()
+      messagesAfterAppend.push(storageAppendResponse(raft, undefined)!)
+      responses = messagesAfterAppend
+      raft.messagesAfterAppend = []
+    } else if (messagesAfterAppend.length > 0) return undefined
+    if (messages.length > 0) raft.messages = []
+    const isCommitNew = log.committed !== previous.commit
+    previous.commit = asIndex(log.committed)
+    return { messages: messages.length > 0 ? messages : noMessages, entries, responses, isCommitNew, apply: this.#takeCommitted() }
+  }
+
+  #takeCommitted(): SteadyReady['apply'] {
+    const { log } = this.#raft
+    const entries = log.nextCommitted(false)
+    if (entries.length === 0) return undefined
+    log.acceptApplying(entries[entries.length - 1]!.index, entriesBytes(entries), false)
+    return { entries, responses: [storageApplyResponse(this.#raft, entries)] }
+  }
+
   #messagesWithStorageWork(write: StorageWrite, committedEntries: readonly Entry[]): readonly Message[] {
     const { messages } = this.#raft
     if (needsStorageAppend(this.#raft, write)) messages.push(storageAppend(this.#raft, write))
@@ -336,7 +396,7 @@ export class RawNode {
     const raft = this.#raft
     this.#previousLead = raft.lead
     this.#previousRole = raft.role
-    if (ready.hardState !== undefined) this.#previousHard = ready.hardState
+    if (ready.hardState !== undefined) Object.assign(this.#previousHard, ready.hardState)
     if (ready.readStates.length > 0) raft.readStates = []
     if (raft.messages.length > 0) raft.messages = []
     if (raft.messagesAfterAppend.length > 0) raft.messagesAfterAppend = []

@@ -17,6 +17,9 @@ export class Unstable {
   offsetInProgress: number
   /** entries[i] has index offset + i. Never aliased outside: callers get copies of ranges. */
   #entries: Entry[] = []
+  /** Every entry from this index to the end of the log has `tailTerm`, durable or not; 0 if that is not known. */
+  tailIndex = 0
+  tailTerm = 0
 
   constructor(offset: number) {
     this.offset = offset
@@ -31,8 +34,11 @@ export class Unstable {
     return this.snapshot === undefined ? undefined : this.snapshot.meta.index + 1
   }
 
+  /** The end of the whole log, because storage ends just before `offset` when nothing is unstable. */
+  get endIndex(): number { return this.offset + this.#entries.length - 1 }
+
   lastIndex(): number | undefined {
-    if (this.#entries.length > 0) return this.offset + this.#entries.length - 1
+    if (this.#entries.length > 0) return this.endIndex
     return this.snapshot?.meta.index
   }
 
@@ -78,6 +84,7 @@ export class Unstable {
     this.offset = snapshot.meta.index + 1
     this.offsetInProgress = this.offset
     this.#entries = []
+    this.tailIndex = this.tailTerm = 0
     this.snapshot = snapshot
     this.snapshotInProgress = false
   }
@@ -86,6 +93,11 @@ export class Unstable {
   truncateAndAppend(entries: readonly Entry[], start = 0): void {
     const from = entries[start]!.index
     assert(from <= this.offset + this.#entries.length, 'hole in the unstable log')
+    const last = entries[entries.length - 1]!
+    if (last.term !== this.tailTerm || from <= this.tailIndex) {
+      this.tailIndex = last.index
+      this.tailTerm = last.term
+    }
     if (from <= this.offset) {
       this.#entries = entries.slice(start)
       this.offset = from

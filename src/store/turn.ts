@@ -6,7 +6,8 @@ import type { LogBatch } from '../engine/api.js'
 import { localAppendThread, localApplyThread } from '../raft/message.js'
 import { MessageType } from '../raft/types.js'
 import type { Message } from '../raft/types.js'
-import type { Ready } from '../raft/raw-node.js'
+import type { Ready, SteadyReady } from '../raft/raw-node.js'
+import type { RaftEnvelope } from '../wire/messages.js'
 import { slowMsMin } from '../wire/schedule-messages.js'
 import type { Applied } from './apply/applier.js'
 import { ApplyPump } from './apply/apply-pump.js'
@@ -28,6 +29,9 @@ export interface TurnEvents extends Pick<PumpEvents, 'sourceOf' | 'onMerge'> {
   onUnreadable(peer: Peer, error: StorageError): void
   onSnapshotMessage(peer: Peer, message: Message): void
 }
+
+/** Steady replication stores the commit index once it has advanced by this much. A restart replays entries only up to the stored one. */
+const unsavedCommitsMax = 16
 
 interface Responses {
   readonly peer: Peer
@@ -65,6 +69,8 @@ export class Turn {
   readonly lazyFollowers: LazyFollowers
   /** The peers whose committed entries are held back because the pump is full. */
   readonly #held = new Set<Peer>()
+  /** The time of the first steady message since the last turn; 0 if there was none. */
+  #arrivalMs = 0
 
   constructor(shared: StoreShared, events: TurnEvents) {
     this.#shared = shared
@@ -86,6 +92,26 @@ export class Turn {
     if (!peer.isDirty) this.#dirty.push(peer)
     peer.isDirty = true
     this.schedule()
+  }
+
+  /**
+   * The fast path for a steady message. One for an unknown peer is dropped: the leader's heartbeats create peers.
+   * @returns false if the general path has to step it
+   */
+  // hot path: bench targets put-100
+  onSteady(envelope: RaftEnvelope): boolean {
+    const shared = this.#shared
+    const { regionId, to, message } = envelope
+    const peer = shared.peers.get(regionId)
+    if (peer === undefined || peer.peerId !== message.to || peer.isTaken || to.storeId !== shared.deps.storeId) return true
+    if (this.#arrivalMs === 0) {
+      this.#arrivalMs = shared.env.clock.monotonicMs()
+      this.schedule()
+    }
+    if (!peer.stepSteady(envelope, this.#arrivalMs)) return false
+    if (message.type === MessageType.AppendResponse) this.lazyFollowers.onMessage(peer, message)
+    if (!peer.isDirty && peer.hasWork) this.markDirty(peer)
+    return true
   }
 
   /** Schedules a callback for the end of a turn. */
@@ -112,6 +138,7 @@ export class Turn {
   readonly #turn = (): void => {
     const shared = this.#shared
     shared.counters.turns++
+    this.#arrivalMs = 0
     const dirty = this.#dirty
     this.#dirty = []
     for (const peer of dirty) peer.isDirty = false
@@ -163,7 +190,32 @@ export class Turn {
       peer.node.holdApply(true)
       this.#held.add(peer)
     }
-    if (!peer.node.hasReady()) return
+    const steady = peer.isInstalling ? undefined : peer.node.steadyReady()
+    if (steady !== undefined) this.#carryOutSteady(peer, steady, work)
+    else if (peer.node.hasReady()) this.#gatherReady(peer, work)
+  }
+
+  /** What #carryOut does with the messages of a Ready, for a peer whose term, vote and role have not changed. */
+  // hot path: bench targets put-100
+  #carryOutSteady(peer: Peer, { messages, entries, responses, isCommitNew, apply }: SteadyReady, work: Gathered): void {
+    for (let at = 0; at < messages.length; at++) this.#send(peer, messages[at]!)
+    if (isCommitNew) peer.commitUnsaved = true
+    if (entries.length > 0) {
+      work.batch.entries(peer.regionId, entries)
+      this.#shared.grown.add(peer)
+      if (peer.node.committed - peer.savedCommit >= unsavedCommitsMax) {
+        work.batch.hardState(peer.regionId, peer.hardState)
+        peer.savedCommit = peer.node.committed
+        peer.commitUnsaved = false
+      }
+      peer.syncsPending++
+      work.sync = true
+      work.after.push({ peer, messages: responses })
+    }
+    if (apply !== undefined) this.pump.take(peer, apply)
+  }
+
+  #gatherReady(peer: Peer, work: Gathered): void {
     const ready = peer.node.ready()
     if (ready.softState !== undefined) this.#events.onRole(peer)
     if (ready.readStates.length > 0) peer.driver.confirm(ready.readStates)
@@ -285,11 +337,15 @@ export class Turn {
       if (message.to === peer.peerId) peer.node.step(message)
       else this.#send(peer, message)
     }
-    this.markDirty(peer)
+    if (peer.hasWork) this.markDirty(peer)
+    else this.#shared.timetable.plan(peer)
   }
 
   /** Delivers the responses of completed storage work. */
-  finish(peer: Peer, messages: readonly Message[]): void { this.#deliver({ peer, messages }) }
+  finish(peer: Peer, messages: readonly Message[]): void {
+    this.#deliver({ peer, messages })
+    this.markDirty(peer)
+  }
 
   #send(peer: Peer, message: Message): void {
     if (message.type === MessageType.Snapshot) {
@@ -299,7 +355,9 @@ export class Turn {
     const to = peer.peerRef(message.to)
     if (to === undefined) return
     this.#shared.counters.messagesOut++
-    this.#shared.deps.links.send(to.storeId, peer.envelope(peer.removals.withheld(peer, peer.worded(message)), to))
+    const isSteady = isSteadyMessage(peer, message)
+    const sent = peer.removals.withheld(peer, isSteady ? message : peer.worded(message))
+    this.#shared.deps.links.send(to.storeId, peer.envelope(sent, to, isSteady))
   }
 
   // --- apply --------------------------------------------------------------------------------------------------------
@@ -349,4 +407,10 @@ export class Turn {
     for (const read of ready) this.#answers.push(() => { read.resume(true) })
     if (ready.length > 0) this.schedule()
   }
+}
+
+/** Whether an outgoing message qualifies for `RaftEnvelope.isSteady`. */
+function isSteadyMessage({ node }: Peer, { type, to, term, logTerm, index, reject }: Message): boolean {
+  if (type === MessageType.Append) return logTerm === term && node.matchOf(to) > 0
+  return type === MessageType.AppendResponse && !reject && index > 0
 }

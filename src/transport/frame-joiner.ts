@@ -3,6 +3,7 @@ import { copyBytes, emptyBytes } from '../common/bytes.js'
 import { FrameReader, frameHeaderBytes } from '../wire/frame.js'
 import { FrameKind } from '../wire/messages.js'
 import type { Hello } from '../wire/messages.js'
+import { steadyFrameKind } from '../wire/steady-frame.js'
 import { transportLimits } from './limits.js'
 import type { Unfinished, UnfinishedFrames } from './memory/partial-frames.js'
 
@@ -81,7 +82,8 @@ export class FrameJoiner {
   #copy(frames: Uint8Array): Uint8Array {
     if (!this.#owner.isPeer) return this.#slab.copy(frames)
     this.#isStore ??= this.#hello().role === 'store'
-    return this.#isStore && frames[frameKindAt] === FrameKind.Raft ? this.#slab.copy(frames) : copyBytes(frames)
+    const kind = frames[frameKindAt]
+    return this.#isStore && (kind === steadyFrameKind || kind === FrameKind.Raft) ? this.#slab.copy(frames) : copyBytes(frames)
   }
 
   #begin(start: Uint8Array, missingBytes: number, nowMs: number): void {

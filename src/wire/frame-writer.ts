@@ -56,16 +56,19 @@ export class FrameWriter {
 
   /** Starts a frame at a multiple of 8. @param kind includes the response bit */
   beginFrame(kind: number, requestId: number): void {
-    this.#ensure(frameHeaderBytes + 8)
-    const at = this.#frame = this.#at
+    this.beginRawFrame(kind, requestId)
+    this.setU32(this.reserve(4), 0)
+  }
+
+  /** Starts a frame whose body is not a table. */
+  beginRawFrame(kind: number, requestId = 0): void {
+    const at = this.#frame = this.reserve(frameHeaderBytes)
     const view = this.#view
     view.setUint16(at, frameMagic, true)
     view.setUint8(at + 2, protocolVersion)
     view.setUint8(at + 3, kind)
     view.setUint32(at + 4, 0, true)
     this.setU64(at + 8, requestId)
-    view.setUint32(at + 24, 0, true)
-    this.#at = at + frameHeaderBytes + 4
   }
 
   /**
@@ -73,6 +76,13 @@ export class FrameWriter {
    * @returns undefined, or the exceeded limit, in which case the writer is reset to its state before beginFrame
    */
   endFrame(root: number): LimitExceeded | undefined {
+    const body = this.#frame + frameHeaderBytes
+    this.#view.setUint32(body, root - body, true)
+    return this.endRawFrame()
+  }
+
+  /** Like endFrame, for a body that is not a table. Both pad the body to a multiple of 8 bytes. */
+  endRawFrame(): LimitExceeded | undefined {
     const start = this.#frame
     while ((this.#at & 7) !== 0) this.#appendZero()
     const frameBytes = this.#at - start
@@ -82,7 +92,6 @@ export class FrameWriter {
       this.#at = start
       return { kind: 'LimitExceeded', limit: 'frameBytesMax', actual: frameBytes, max: this.frameBytesMax }
     }
-    this.#view.setUint32(start + frameHeaderBytes, root - start - frameHeaderBytes, true)
     this.#view.setUint32(start + 16, frameBytes - frameHeaderBytes, true)
     this.#view.setUint32(start + 20, crc32c(this.#bytes, start, start + 20), true)
     return undefined
@@ -211,10 +220,6 @@ export class FrameWriter {
     // Reserve first: growing replaces the view.
     const at = this.reserve(1)
     this.#view.setUint8(at, 0)
-  }
-
-  #ensure(count: number): void {
-    if (this.#at + count > this.#bytes.length) this.#grow(this.#at + count)
   }
 
   #grow(needed: number): void {

@@ -15,6 +15,11 @@ export interface RaftEnvelope {
   readonly endKey: Uint8Array
   /** The receiver's peer was removed (its id is not in the configuration of `epoch`): it may destroy itself. */
   readonly isTombstone: boolean
+  /**
+   * An append whose previous entry has the current term, or an acknowledgement, between peers that have exchanged messages before. It may
+   * arrive without the epoch, the range and the peers' roles (steady-frame.ts), so it neither creates nor destroys a peer.
+   */
+  readonly isSteady?: boolean
 }
 
 interface Done { readonly kind?: undefined }

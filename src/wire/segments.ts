@@ -1,4 +1,4 @@
-/** The two frames that pace a connection. They alone have no FlatBuffers body (docs/wire-protocol.md, "Segments and receipts"). */
+/** The two frames that pace a connection. They have no FlatBuffers body (docs/wire-protocol.md, "Segments and receipts"). */
 import { emptyBytes } from '../common/bytes.js'
 import { crc32c } from './crc32c.js'
 import { frameHeaderBytes, frameMagic } from './frame.js'
@@ -7,10 +7,11 @@ import { protocolVersion } from './messages.js'
 import type { Hello } from './messages.js'
 
 /** The bits of a Hello's `framing`. They are negotiated per connection, so unlike features they never prevent a rollback. */
-export const Framing = { Segments: 1, Zstd: 2 } as const
+export const Framing = { Segments: 1, Zstd: 2, SteadyFrames: 4 } as const
 
 export const hasSegments = ({ framing = 0 }: Hello): boolean => (framing & Framing.Segments) !== 0
 export const hasZstd = ({ framing = 0 }: Hello): boolean => (framing & Framing.Zstd) !== 0
+export const hasSteadyFrames = ({ framing = 0 }: Hello): boolean => (framing & Framing.SteadyFrames) !== 0
 
 export const PacingKind = { Segment: 6, Receipt: 7 } as const
 

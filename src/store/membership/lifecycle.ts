@@ -63,9 +63,10 @@ export class Lifecycle {
   /**
    * Routes a Raft message, and creates or destroys a peer if the message calls for it.
    * @param isFree  skip the overlap check, because all overlapping replicas are about to be destroyed
-   * @returns the peer that should step the message, or undefined to drop it
+   * @returns the peer that should step the message; undefined if it was dropped, or stepped on the steady path
    */
   receiver(envelope: RaftEnvelope, isFree = false): Peer | undefined {
+    if (envelope.isSteady === true && this.#turn.onSteady(envelope)) return undefined
     const { regionId, to } = envelope
     const { peers, leaving, deps } = this.#shared
     if (to.storeId !== deps.storeId) return undefined

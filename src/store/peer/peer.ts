@@ -5,7 +5,6 @@ import { logIndex, term } from '../../common/ids.js'
 import type { LogIndex, PeerId, RegionId, StoreId, Term } from '../../common/ids.js'
 import { votes } from '../../common/region.js'
 import type { PeerRef, Region } from '../../common/region.js'
-import { err } from '../../common/result.js'
 import type { RaftLog } from '../../engine/api.js'
 import { Driver } from '../../raft/driver.js'
 import type { Locality } from '../../raft/driver.js'
@@ -33,7 +32,7 @@ import { Removals } from '../membership/removals.js'
 import type { DestroyedPeer } from '../apply/state-records.js'
 import type { CompactionBacklog } from '../write/compaction-backlog.js'
 import type { QueuedWrite, WriteLedger } from '../write/write-ledger.js'
-import { isOvertaken } from '../write/write-watch.js'
+import { failWrites, withoutStale } from '../write/stale-writes.js'
 import type { WriteWatch } from '../write/write-watch.js'
 
 export interface PeerStart {
@@ -105,6 +104,8 @@ export class Peer implements Locality {
   notifiedTerm: Term
   /** The commit index has advanced and is not yet written to the log. */
   commitUnsaved = false
+  /** The commit index that steady replication last wrote to the log. */
+  savedCommit = 0
   /** Set while the expiry sweeper reads rows to delete, and must know of concurrent writes. */
   watch: WriteWatch | undefined
   /** A lower bound of the commit index that is durable in the log. */
@@ -180,7 +181,7 @@ export class Peer implements Locality {
 
   get region(): Region | undefined { return this.state?.region }
   /** This peer with its current role: a learner may have been promoted since it was created. */
-  get self(): PeerRef { return this.region?.peers.find(peer => peer.peerId === this.peerId) ?? this.#createdAs }
+  get self(): PeerRef { return this.#member(this.peerId) ?? this.#createdAs }
   /** A conf version at which this peer was a member. Only a newer membership can prove that it was removed. */
   get confVerKnown(): number {
     if (this.region === undefined) return this.#invitedAt
@@ -211,8 +212,13 @@ export class Peer implements Locality {
     return last
   }
 
-  peerRef(id: PeerId): PeerRef | undefined {
-    return this.region?.peers.find(peer => peer.peerId === id) ?? this.nonMembers.get(id)
+  peerRef(id: PeerId): PeerRef | undefined { return this.#member(id) ?? this.nonMembers.get(id) }
+
+  #member(id: PeerId): PeerRef | undefined {
+    if (this.state === undefined) return undefined
+    const { peers } = this.state.region
+    for (let at = 0; at < peers.length; at++) if (peers[at]!.peerId === id) return peers[at]
+    return undefined
   }
 
   get leaderRef(): PeerRef | undefined { return this.node.lead === 0 ? undefined : this.peerRef(this.node.lead) }
@@ -222,11 +228,11 @@ export class Peer implements Locality {
     return { kind: 'NotLeader', regionId: this.regionId, leader }
   }
 
-  envelope(message: Message, to: PeerRef): RaftEnvelope {
+  envelope(message: Message, to: PeerRef, isSteady = false): RaftEnvelope {
     const region = this.region
     return {
       regionId: this.regionId, epoch: region?.epoch ?? { confVer: 0, version: 0 }, from: this.self, to, message,
-      startKey: region?.startKey ?? emptyBytes, endKey: region?.endKey ?? emptyBytes, isTombstone: false,
+      startKey: region?.startKey ?? emptyBytes, endKey: region?.endKey ?? emptyBytes, isTombstone: false, isSteady,
     }
   }
 
@@ -295,12 +301,7 @@ export class Peer implements Locality {
       const region = this.region
       if (!this.isLeader || region === undefined || this.isRemoved) return this.#refuseQueue(answers)
       const { writes: taken, isConditional } = takeEntry(this.queue)
-      const writes = taken.filter(write => {
-        const isStale = isOvertaken(this, write.options)
-        if (write.version === region.epoch.version && !isStale) return true
-        answers.push(() => ledger.end(write, err(isStale ? { kind: 'StaleCommand' } : { kind: 'EpochNotMatch', currentRegions: [region] })))
-        return false
-      })
+      const writes = withoutStale(this, taken, ledger, answers)
       if (writes.length === 0) continue
       this.watch?.note(writes)
       const isShortLived = this.node.lastIndex - this.node.unneededIndex <= storeLimits.withheldProposalsMax
@@ -308,11 +309,9 @@ export class Peer implements Locality {
       bytes += data.length
       this.#count(data.length)
       backlog.onProposed(data.length)
-      for (const write of writes) write.records = emptyBytes
-      if (!this.#propose(() => this.node.propose(data), writes, undefined)) {
-        const error = this.dropReason()
-        for (const write of writes) answers.push(() => ledger.end(write, err(error)))
-      }
+      for (let at = 0; at < writes.length; at++) writes[at]!.records = emptyBytes
+      if (this.node.propose(data) === 'ok') this.#track(writes, undefined)
+      else failWrites(writes, this.dropReason(), ledger, answers)
     }
   }
 
@@ -374,17 +373,19 @@ export class Peer implements Locality {
     if (writes.length === 0) this.node.deferCommits(false)
     const before = this.node.lastIndex
     if (run() !== 'ok' || this.node.lastIndex !== before + 1) return false
-    const proposedAtMs = this.driver.now()
-    const place = { index: this.node.lastIndex, term: this.node.term }
-    this.pending.add({ index: place.index, term: place.term, proposedAtMs, writes, admin })
-    for (const { options } of writes) options.onProposed?.(place)
+    this.#track(writes, admin)
     return true
   }
 
+  /** Registers the entry that was just proposed. */
+  #track(writes: readonly QueuedWrite[], admin: AdminDone | undefined): void {
+    const { lastIndex: index, term } = this.node
+    this.pending.add({ index, term, proposedAtMs: this.driver.now(), writes, admin })
+    for (let at = 0; at < writes.length; at++) writes[at]!.options.onProposed?.({ index, term })
+  }
+
   #refuseQueue(answers: (() => void)[]): void {
-    const error = this.notLeader()
-    for (const write of this.queue) answers.push(() => this.#context.ledger.end(write, err(error)))
-    this.queue = []
+    failWrites(this.queue.splice(0), this.notLeader(), this.#context.ledger, answers)
   }
 
   // --- reads --------------------------------------------------------------------------------------------------------
@@ -430,10 +431,20 @@ export class Peer implements Locality {
     if (mistake !== undefined) return mistake
     this.deferral.onMessage(message, !this.awaiting.isEmpty)
     if (message.type === MessageType.HeartbeatResponse) this.#onHealth(from.peerId, message.reject)
-    if (this.region?.peers.some(peer => peer.peerId === from.peerId) === true) this.heardFrom.set(from.peerId, now)
+    if (this.#member(from.peerId) !== undefined) this.heardFrom.set(from.peerId, now)
     else this.#meet(from)
     if (message.type === MessageType.Append || message.type === MessageType.Heartbeat) this.heardTick = this.#context.ticks.now
     return undefined
+  }
+
+  /** Steps a steady message from a member, with fewer checks. @returns false if it needs `step` instead, and had no effect */
+  // hot path: bench targets put-100
+  stepSteady({ from, message }: RaftEnvelope, nowMs: number): boolean {
+    if (this.isAsleep || this.#member(message.from)?.storeId !== from.storeId || !this.node.receiveSteady(message)) return false
+    this.heardFrom.set(message.from, nowMs)
+    this.deferral.onMessage(message, !this.awaiting.isEmpty)
+    if (message.type === MessageType.Append) this.heardTick = this.#context.ticks.now
+    return true
   }
 
   /** Raft never rejects a heartbeat, so the reject flag of a heartbeat response signals damaged rows. */

@@ -25,19 +25,21 @@ assert(recordsHeadroomBytes === entryHeaderBytes, 'the room in front of records 
 export type AdminDone = (outcome: Result<Applied, ServerError>) => void
 
 /** An entry that this leader proposed, with the requests that wait for its outcome. */
-interface Pending {
+interface Proposal {
   readonly index: LogIndex
   readonly term: Term
   readonly proposedAtMs: number
   readonly writes: readonly QueuedWrite[]
   readonly admin: AdminDone | undefined
+}
+
+interface Pending extends Proposal {
   /** The stage that the traces of its writes have reached. */
-  stage?: Stage
-  traces?: readonly RequestTrace[]
+  stage: Stage
   /** `onCommitted` has been called for its writes. */
-  isCommitted?: boolean
+  isCommitted: boolean
   /** Its requests already got `Undetermined`. The real outcome only settles them. */
-  isAnswered?: boolean
+  isAnswered: boolean
 }
 
 /** Small, because an idle region keeps its last entry in the log's cache until the log is truncated. */
@@ -136,7 +138,8 @@ export class PendingProposals {
    * Inserts in index order. A re-elected leader may propose below its earlier proposals, which stay pending until their index
    * is applied, because another replica may still restore them.
    */
-  add(pending: Pending): void {
+  add({ index, term, proposedAtMs, writes, admin }: Proposal): void {
+    const pending: Pending = { index, term, proposedAtMs, writes, admin, stage: Stage.propose, isCommitted: false, isAnswered: false }
     enter(pending, Stage.append, pending.proposedAtMs)
     if (!this.#isWatched) this.#isWatched = pending.writes.some(({ options }) => options.onCommitted !== undefined)
     let at = this.#list.length
@@ -152,11 +155,11 @@ export class PendingProposals {
   }
 
   /** Advances the traces of the entries up to `index` to `stage`, unless they are past it. */
-  reach(stage: Stage, index: LogIndex, clock: Clock): void {
+  reach(stage: Stage, index: LogIndex, clock: Pick<Clock, 'monotonicMs'>): void {
     let nowMs: number | undefined
     for (const pending of this.#list) {
       if (pending.index > index) break
-      if (pending.stage! < stage) enter(pending, stage, nowMs ??= clock.monotonicMs())
+      if (pending.stage < stage) enter(pending, stage, nowMs ??= clock.monotonicMs())
     }
   }
 
@@ -192,7 +195,7 @@ export class PendingProposals {
   }
 
   #answer(pending: Pending, applied: Applied | undefined, refusal: ServerError): void {
-    if (pending.isAnswered === true) return this.#settle(pending)
+    if (pending.isAnswered) return this.#settle(pending)
     pending.admin?.(applied === undefined ? stale : ok(applied))
     const { writes } = pending
     if (applied?.kind === 'data') {
@@ -213,7 +216,7 @@ export class PendingProposals {
     const error: ServerError = { kind: 'Undetermined', reason }
     for (const pending of this.#list.splice(0)) {
       answers.push(() => {
-        if (pending.isAnswered !== true) notifyUndetermined(pending, error)
+        if (!pending.isAnswered) notifyUndetermined(pending, error)
         this.#settle(pending)
       })
     }
@@ -223,7 +226,7 @@ export class PendingProposals {
   timeOut(reason: string, answers: (() => void)[], proposedBeforeMs: number): void {
     const error: ServerError = { kind: 'Undetermined', reason }
     for (const pending of this.#list) {
-      if (pending.isAnswered === true || pending.proposedAtMs >= proposedBeforeMs) continue
+      if (pending.isAnswered || pending.proposedAtMs >= proposedBeforeMs) continue
       pending.isAnswered = true
       answers.push(() => { notifyUndetermined(pending, error) })
     }
@@ -231,7 +234,7 @@ export class PendingProposals {
 
   /** Settles the timed-out proposals of terms that this peer no longer leads. Their outcome is up to the current leader. */
   forget(leadingTerm: Term | undefined): void {
-    const isOver = (pending: Pending): boolean => pending.isAnswered === true && pending.term !== leadingTerm
+    const isOver = (pending: Pending): boolean => pending.isAnswered && pending.term !== leadingTerm
     const over = this.#list.filter(isOver)
     if (over.length === 0) return
     this.#list = this.#list.filter(pending => !isOver(pending))
@@ -239,20 +242,20 @@ export class PendingProposals {
   }
 }
 
-/** The traces of the writes, without repeats: adjacent writes often share one. */
-function tracesOf(writes: readonly QueuedWrite[]): RequestTrace[] {
-  const traces: RequestTrace[] = []
-  for (const { trace } of writes) if (trace !== undefined && trace !== traces.at(-1)) traces.push(trace)
-  return traces
-}
-
 function enter(pending: Pending, stage: Stage, nowMs: number): void {
   pending.stage = stage
-  for (const trace of pending.traces ??= tracesOf(pending.writes)) trace.enter(stage, nowMs)
+  const { writes } = pending
+  let last: RequestTrace | undefined
+  for (let at = 0; at < writes.length; at++) {
+    // Adjacent writes often share a trace.
+    const { trace } = writes[at]!
+    if (trace !== last) trace?.enter(stage, nowMs)
+    last = trace
+  }
 }
 
 function notifyCommitted(pending: Pending): void {
-  if (pending.isCommitted === true || pending.isAnswered === true) return
+  if (pending.isCommitted || pending.isAnswered) return
   pending.isCommitted = true
   for (const { options } of pending.writes) options.onCommitted?.({ index: pending.index, term: pending.term })
 }

@@ -105,6 +105,7 @@ class Server implements RpcServer {
     this.#turns = new Turns(options.env, () => { this.#armTick() })
     const { compression, isReplicating = () => false } = options
     const framing = Framing.Segments | (compression === undefined ? 0 : Framing.Zstd)
+      | (options.onRaft === undefined ? 0 : Framing.SteadyFrames)
     this.#parts = {
       env: options.env, hello: () => joining(options.hello(), framing), secret: options.secret, incarnations: options.incarnations,
       handlers: options.handlers, compression, isReplicating,

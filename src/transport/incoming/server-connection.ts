@@ -10,6 +10,7 @@ import { FrameWriter } from '../../wire/frame-writer.js'
 import { FrameKind, responseBit } from '../../wire/messages.js'
 import type { Hello, Requests, RpcName, RpcResult } from '../../wire/messages.js'
 import { hasSegments } from '../../wire/segments.js'
+import { steadyFrameKind } from '../../wire/steady-frame.js'
 import { accessRefusal, nodeRefusal } from '../auth/access.js'
 import { busyBackoffMs, reservedBytes, unreservedBytes, withoutValues } from '../memory/response-memory.js'
 import type { RpcHandler, RpcHandlerContext } from '../api.js'
@@ -238,7 +239,7 @@ export class ServerConnection implements ConnectionHandler, Schedulable, Unfinis
     if (this.#peer === undefined) return this.#onHandshakeFrame(frame)
     if (kind >= requestKindMin && kind < responseBit) return this.#onRequest(frame)
     switch (kind) {
-      case FrameKind.Raft: return deliverRaft(this.#parts, frame, this.#peer, this.#handshake.ownRole)
+      case FrameKind.Raft: case steadyFrameKind: return deliverRaft(this.#parts, frame, this.#peer, this.#handshake.ownRole)
       case FrameKind.Cancel: return this.#onCancel(frame)
       case FrameKind.ProtocolError: return this.#onProtocolError(frame)
     }

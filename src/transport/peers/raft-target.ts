@@ -7,6 +7,8 @@ import type { FrameError, FrameReader } from '../../wire/frame.js'
 import { FrameWriter } from '../../wire/frame-writer.js'
 import type { Hello, RaftEnvelope } from '../../wire/messages.js'
 import { envelopeBytes } from '../../wire/raft-block.js'
+import { hasSteadyFrames } from '../../wire/segments.js'
+import { encodeSteady } from '../../wire/steady-frame.js'
 import { Backoff } from '../outgoing/backoff.js'
 import type { Incarnations } from '../auth/incarnations.js'
 import type { Counters } from '../counters.js'
@@ -83,6 +85,8 @@ export class RaftTarget implements LinkOwner {
   /** The socket's buffered bytes at the last flush, which is an upper bound until more is sent. */
   #bufferedBytes = 0
   #wantedUntilMs = 0
+  /** Whether the other node accepts steady frames. */
+  #takesSteady = false
   #isClosed = false
 
   constructor(readonly to: StoreId, parts: RaftTargetParts) {
@@ -158,6 +162,7 @@ export class RaftTarget implements LinkOwner {
 
   onReady(theirs: Hello): void {
     this.#leave = this.#parts.incarnations?.enter(theirs, () => { this.#dropLink(staleText(theirs)) })
+    this.#takesSteady = hasSteadyFrames(theirs)
     const segments = this.#link?.segments
     this.#appends = segments && this.#queuesOn(segments)
     this.#parts.counters.add(linkUps)
@@ -304,11 +309,15 @@ export class RaftTarget implements LinkOwner {
     writer.reset()
   }
 
-  /** Replaces the writer's contents with the frame. @returns false if it is too large */
+  /** Replaces the writer's contents with one frame for each run of steady or other envelopes. @returns false if one is too large */
   #encode(envelopes: readonly RaftEnvelope[], writer: FrameWriter): boolean {
     const { counters } = this.#parts
     writer.reset()
-    if (encodeRaft(envelopes, writer) !== undefined) {
+    for (let from = 0, to = 0; from < envelopes.length; from = to) {
+      const isSteady = this.#isSteady(envelopes[to++]!)
+      while (to < envelopes.length && this.#isSteady(envelopes[to]!) === isSteady) to++
+      const run = to - from === envelopes.length ? envelopes : envelopes.slice(from, to)
+      if ((isSteady ? encodeSteady(run, writer) : encodeRaft(run, writer)) === undefined) continue
       counters.add(droppedOversize, envelopes.length)
       return false
     }
@@ -317,6 +326,8 @@ export class RaftTarget implements LinkOwner {
     counters.add(sentBytes, writer.length)
     return true
   }
+
+  #isSteady({ isSteady }: RaftEnvelope): boolean { return isSteady === true && this.#takesSteady }
 
   #drop(counter: string): false {
     this.#parts.counters.add(counter)
