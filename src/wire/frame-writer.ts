@@ -172,7 +172,8 @@ export class FrameWriter {
   }
 
   u64s(slot: number, values: readonly number[]): void {
-    this.setU64s(this.inlineVector(slot, values.length, 8), values)
+    const at = this.inlineVector(slot, values.length, 8)
+    for (let i = 0; i < values.length; i++) this.setU64(at + i * 8, values[i]!)
   }
 
   // ---- raw
@@ -203,8 +204,6 @@ export class FrameWriter {
     view.setUint32(at + 4, value >>> 0 === value ? 0 : upperHalf(value), true)
     view.setUint32(at, value, true)
   }
-
-  setU64s(at: number, values: ArrayLike<number>): void { for (let i = 0; i < values.length; i++) this.setU64(at + i * 8, values[i]!) }
 
   #vector(slot: number, count: number, itemBytes: number): number {
     const at = this.reserve(4 + count * itemBytes)

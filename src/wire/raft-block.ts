@@ -28,8 +28,6 @@ const noResponses: readonly Message[] = []
 /** Envelopes in one frame. */
 const envelopesMax = 1 << 16
 const entriesMax = 1 << 20
-/** The 64-bit fields of the envelope that is being written. The last two are reserved. */
-const numbers = new Float64Array(17)
 
 /** An envelope's encoded size, for splitting frames and for queue limits. */
 export function envelopeBytes(envelope: RaftEnvelope): number {
@@ -84,22 +82,24 @@ function appendEnvelope(w: FrameWriter, envelope: RaftEnvelope): void {
   w.setU32(at + 12, envelope.startKey.length)
   w.setU32(at + 16, envelope.endKey.length)
   w.setU32(at + 20, message.context.length)
-  numbers[0] = envelope.regionId
-  numbers[1] = epoch.confVer
-  numbers[2] = epoch.version
-  numbers[3] = from.peerId
-  numbers[4] = from.storeId
-  numbers[5] = to.peerId
-  numbers[6] = to.storeId
-  numbers[7] = message.from
-  numbers[8] = message.to
-  numbers[9] = message.term
-  numbers[10] = message.logTerm
-  numbers[11] = message.index
-  numbers[12] = message.commit
-  numbers[13] = message.vote
-  numbers[14] = message.rejectHint
-  w.setU64s(at + 24, numbers)
+  w.setU64(at + 24, envelope.regionId)
+  w.setU64(at + 32, epoch.confVer)
+  w.setU64(at + 40, epoch.version)
+  w.setU64(at + 48, from.peerId)
+  w.setU64(at + 56, from.storeId)
+  w.setU64(at + 64, to.peerId)
+  w.setU64(at + 72, to.storeId)
+  w.setU64(at + 80, message.from)
+  w.setU64(at + 88, message.to)
+  w.setU64(at + 96, message.term)
+  w.setU64(at + 104, message.logTerm)
+  w.setU64(at + 112, message.index)
+  w.setU64(at + 120, message.commit)
+  w.setU64(at + 128, message.vote)
+  w.setU64(at + 136, message.rejectHint)
+  // Reserved.
+  w.setU64(at + 144, 0)
+  w.setU64(at + 152, 0)
   w.append(envelope.startKey)
   w.append(envelope.endKey)
   w.append(message.context)

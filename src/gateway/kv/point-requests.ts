@@ -30,9 +30,7 @@ const delimited = (field: number): number => field << 3 | 2
 
 const commands = new Map<number, PointRequest['cmd']>([[delimited(1), 'Get'], [delimited(13), 'RawGet'], [delimited(15), 'RawPut']])
 /** Fields of kvrpcpb.Context on which no command of the fast path depends: hints, diagnostics and the name of the keyspace. */
-const hints = [...[8, 9, 10, 11, 16, 19, 27, 29, 32, 33, 37].map(varint), ...[18, 23, 24, 28, 31, 34, 36].map(delimited)]
-/** Whether a field is only a hint, indexed by its tag. */
-const isHint = Array.from({ length: Math.max(...hints) + 1 }, (_, tag) => hints.includes(tag))
+const hints = new Set([...[8, 9, 10, 11, 16, 19, 27, 29, 32, 33, 37].map(varint), ...[18, 23, 24, 28, 31, 34, 36].map(delimited)])
 
 /** @param bytes  a tikvpb.BatchedRequest */
 // hot path: client-go raw get
@@ -96,7 +94,7 @@ export function readContext(reader: WideReader, request: Addressee): boolean {
     else if (tag === varint(20)) request.isRetry = reader.bool()
     else if (tag === varint(21)) request.apiVersion = reader.int32()
     else if (tag === varint(35)) request.clusterId = reader.uint64() as unknown as bigint
-    else if (isHint[tag] === true) reader.skipType(tag & 7)
+    else if (hints.has(tag)) reader.skipType(tag & 7)
     else if (tag !== varint(6) || reader.int32() !== CommandPri.High) return false
     if ((tag === delimited(2) && epoch === undefined) || (tag === delimited(3) && peer === undefined)) return false
   }

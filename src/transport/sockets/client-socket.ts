@@ -11,8 +11,6 @@ import { maxMessageHeader } from '../memory/large-messages.js'
 import { transportLimits } from '../limits.js'
 import type { TlsCredentials } from '../tls/credentials.js'
 import { dialProblem, refusalHeader, serverProblem } from '../tls/tls-errors.js'
-import { descriptorOf } from './descriptor.js'
-import { sendAtOnce } from './direct-write.js'
 import { controlToServer, messagesToServer } from './ws-message.js'
 import { MessageReader } from './ws-reader.js'
 import type { MessageSink } from './ws-reader.js'
@@ -130,11 +128,8 @@ export class DialledSocket implements Connection, MessageSink {
   send(bytes: Uint8Array): boolean {
     const tcp = this.#tcp
     if (this.#isEnded || this.#isClosing || !this.#isOpen || tcp?.writable !== true) return false
-    const fits = bytes.length <= transportLimits.pieceBytesMax
-    const fd = fits && tcp.writableLength === 0 ? descriptorOf(tcp) : -1
     // Give the socket a copy: the kernel may take the bytes later, and the caller reuses its buffer at once.
-    const unsent = fd < 0 ? messagesToServer(bytes, this.#pieceBytesMax) : sendAtOnce(fd, bytes)
-    if (unsent !== undefined) tcp.write(unsent)
+    tcp.write(messagesToServer(bytes, this.#pieceBytesMax))
     return true
   }
 

@@ -31,11 +31,6 @@ export function messagesToServer(bytes: Uint8Array, pieceBytesMax: number = tran
   return messages
 }
 
-export const headerBytesMax = 10 + maskBytes
-
-/** Writes one message at the start of `out`. @returns its length */
-export const putMessageToServer = (out: Buffer, payload: Uint8Array): number => putMessage(out, 0, payload, masked)
-
 const controls = { close: 0x88, pong: 0x8a }
 
 /** @param payload  at most 125 bytes */

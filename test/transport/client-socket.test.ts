@@ -1,4 +1,4 @@
-/** Small messages go straight to the descriptor. When the kernel's buffer is full, the socket takes over without changing the order. */
+/** A dialled socket copies what it is given, and keeps the order when the kernel's buffer is full. */
 import { once } from 'node:events'
 import type { AddressInfo } from 'node:net'
 import t from 'tap'
