@@ -2,6 +2,7 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import t from 'tap'
 import type { Field, Schema, Value } from '../../src/server/config/fields.js'
 import { written } from '../../src/server/config/load.js'
+import { nodeFields, nodeSchema } from '../../src/server/config/node-schema.js'
 import { pdSchema } from '../../src/server/config/pd-schema.js'
 import { runtimeFields } from '../../src/server/config/runtime-keys.js'
 import { storeSchema } from '../../src/server/config/store-schema.js'
@@ -44,11 +45,12 @@ function section(title: string, schema: Schema): string[] {
 }
 
 const regenerated = (page: string): string =>
-  [page.split(marker)[0] + marker, '', ...section('Store', storeSchema), ...section('PD', pdSchema)].join('\n')
+  [page.split(marker)[0] + marker, '', ...section('Node', { ...nodeSchema, fields: nodeFields }), ...section('Store', storeSchema),
+    ...section('PD', pdSchema)].join('\n')
 
 if (process.argv.includes('--rewrite')) writeFileSync(pagePath, regenerated(readFileSync(pagePath, 'utf8')))
 
-t.test('docs/configuration.md matches the store and PD schemas', async t => {
+t.test('docs/configuration.md matches the schemas', async t => {
   const page = readFileSync(pagePath, 'utf8')
   t.ok(page === regenerated(page), `if it is stale, run: ${rewriteCommand}`)
 })
