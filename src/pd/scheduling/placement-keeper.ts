@@ -15,6 +15,7 @@ import { Layout } from '../core/rules/layout.js'
 import { bundlesJson, parsePlacement, placementDigest } from '../core/rules/placement-json.js'
 import type { PlacementChange, PlacementState } from '../core/rules/placement-state.js'
 import { defaultRule, ruleName } from '../core/rules/rule.js'
+import { settingsAt } from '../core/schedule/temporary-settings.js'
 import { changedLabels, validateLabels, validateStrictLabels } from '../core/store-labels.js'
 
 export interface PlacementPorts {
@@ -40,6 +41,8 @@ export class PlacementKeeper {
   /** The configuration with the current run-time settings and rules. */
   readonly config: PdConfig
   #settings: object | undefined
+  /** The wall-clock time at which a temporary one of them expires. */
+  #settingsUntilMs = Infinity
   /** Proposals that have not been applied yet. */
   #pending = 0
   /** The last state in which `repairKeys` found nothing to repair. */
@@ -57,10 +60,13 @@ export class PlacementKeeper {
   /** Applies the run-time settings. It updates `config` in place, because checkers and schedulers keep a reference to it. */
   reconfigure(): void {
     const { settings } = this.#ports.state().scheduling.tuning
-    if (settings === this.#settings) return
+    const nowMs = this.#ports.env.clock.wallMs()
+    if (settings === this.#settings && nowMs < this.#settingsUntilMs) return
+    const { values, untilMs } = settingsAt(settings, nowMs)
     this.#settings = settings
+    this.#settingsUntilMs = untilMs
     const before = JSON.stringify(defaultRule(this.config))
-    Object.assign(this.config, this.#ports.config, settings)
+    Object.assign(this.config, this.#ports.config, values)
     if (JSON.stringify(defaultRule(this.config)) !== before) this.#known = undefined
   }
 

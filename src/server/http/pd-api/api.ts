@@ -58,15 +58,16 @@ function refuseFlashback({ method, headers }: StatusRequest, route: Route): void
 }
 
 /** What TiDB, Lightning and BR change in their ordinary work. */
-const tidbPaths = /^(config\/(placement-rule|rule|region-label)|regions\/|operators|schedulers)/
+const tidbPaths = /^(config\/(placement-rule|rule|region-label)|regions\/|operators|schedulers|admin\/reset-ts)/
 
 function checkChange({ trust, query }: StatusRequest, route: Route): void {
-  if (trust !== 'loopback' && !isRole(trust) && !(trust === 'tidb' && tidbPaths.test(route.path))) {
+  const isTemporary = query.has('ttlSecond') && route.path === 'config'
+  if (trust !== 'loopback' && !isRole(trust) && !(trust === 'tidb' && (isTemporary || tidbPaths.test(route.path)))) {
     const what = trust === 'tidb' ? 'security.tidb-hosts does not cover this change. Other changes' : 'changes'
     throw new ApiError('PermissionDenied', `${what} are accepted from loopback only: send the request to 127.0.0.1 on any PD host`)
   }
   // Ignoring it would make permanent a change that the tool meant to be temporary.
-  if (query.has('ttlSecond')) throw invalid('settings do not expire: omit ttlSecond, and restore the old value yourself')
+  if (query.has('ttlSecond') && !isTemporary) throw invalid('only the settings of `POST config` can expire: omit ttlSecond')
 }
 
 function paramsOf({ path }: Route, segments: readonly string[]): ReadonlyMap<string, string> | undefined {

@@ -6,6 +6,7 @@ import { Layout } from '../../../pd/core/rules/layout.js'
 import { parsePlacement, ruleJson } from '../../../pd/core/rules/placement-json.js'
 import { defaultGroup, defaultRule, defaultRuleId } from '../../../pd/core/rules/rule.js'
 import { everything } from '../../../pd/core/schedule/scheduling-state.js'
+import { isOverridden, notTemporarily, temporarily } from '../../../pd/core/schedule/temporary-settings.js'
 import type { Setting } from '../../../pd/core/schedule/tuning.js'
 import { quoted } from '../../../pd/core/schedule/scheduler-requests.js'
 import { parseField } from '../../config/fields.js'
@@ -100,8 +101,31 @@ async function followWithDefaultRule(call: Call, next: PdConfig): Promise<void> 
   if (mistake !== undefined) throw invalid(mistake)
 }
 
+/** The settings that may expire in TiKV's PD, as far as karst has them. */
+const temporaryFields = runtimeFields
+  .filter(({ key }) => /-schedule-limit$|\.max-(snapshot-count|pending-peer-count|merge-region-)/.test(key))
+const ttlSecondsMax = 24 * 3_600
+
+/** With 0 seconds it removes the temporary values of the keys. */
+async function setTemporarily(call: Call, inputs: readonly Input[], ttlSeconds: number): Promise<string> {
+  const changes = inputs.map(input => {
+    const field = temporaryFields.find(({ key }) => isCalled(input, key))
+    if (field === undefined) {
+      const names = temporaryFields.map(({ key }) => shortName(key))
+      throw invalid(`${quoted(input.name)} cannot expire: use ttlSecond with ${names.join(', ')}`)
+    }
+    // BR lifts a limit by sending 2^31 - 1.
+    const isAbove = field.kind === 'integer' && typeof input.value === 'number' && input.value > (field.max ?? Infinity)
+    const value = ttlSeconds === 0 ? null : settingOf(isAbove ? new Input(input.name, field.max) : input)[1]
+    return value === null ? notTemporarily(field.property) : temporarily(field.property, value, call.wallMs + 1_000 * ttlSeconds)
+  })
+  await call.change({ kind: 'configure', settings: Object.fromEntries(changes) })
+  return ttlSeconds === 0 ? 'The temporary settings are removed.' : 'The temporary settings are updated.'
+}
+
 export const set: Handler = async call => {
   const inputs = call.body.fields().flatMap(input => ['schedule', 'replication', 'gc', 'log'].includes(input.name) ? input.fields() : input)
+  if (call.request.query.has('ttlSecond')) return await setTemporarily(call, inputs, call.query('ttlSecond').integer(0, ttlSecondsMax))
   const settings: Settings = {}
   let halting: 'pause' | 'resume' | undefined
   for (const input of inputs) {
@@ -111,6 +135,12 @@ export const set: Handler = async call => {
     if (isCalled(input, halt)) halting = word.pick({ true: 'pause', false: 'resume' } as const)
     else if (isCalled(input, alwaysOn)) word.choice(['true'])
     else if (!isEcho) Object.assign(settings, Object.fromEntries([settingOf(input)]))
+  }
+  for (const [name, value] of Object.entries(settings)) {
+    if (!isOverridden(call.node.state.scheduling.tuning.settings, name)) continue
+    // A script that sends back what it has read must not make a temporary value permanent. Any other value ends the temporary one.
+    if (value === call.leader.config[name as keyof PdConfig] && inputs.length > 1) delete settings[name]
+    else Object.assign(settings, Object.fromEntries([notTemporarily(name)]))
   }
   const { logLevel = null } = settings
   if (logLevel !== null && logLevel !== call.leader.config.logLevel && call.host.setLogLevel === undefined) throw embedded()

@@ -9,6 +9,7 @@ import * as members from './members.js'
 import * as operators from './operators.js'
 import * as labels from './region-labels.js'
 import * as regions from './regions.js'
+import { resetTs } from './reset-ts.js'
 import * as rules from './rules.js'
 import * as schedulers from './schedulers.js'
 import * as splits from './splits.js'
@@ -166,6 +167,8 @@ export const routes: Readonly<Record<string, readonly Route[]>> = {
   ],
   'Admin': [
     post('admin/log', config.setLogLevel, 'Sets the log level of this member (`"debug"`) until it restarts or reloads.', local),
+    post('admin/reset-ts', resetTs, 'Moves timestamps past `{"tso": "…"}`, by at most 24 h. With `"force-use-larger": true`, a '
+      + 'smaller one is no error.'),
     del('admin/cache/region/{id}', regions.forget, 'Drops a region from the cache of PD until its store reports it again.'),
   ],
 }
@@ -174,7 +177,6 @@ export const routes: Readonly<Record<string, readonly Route[]>> = {
 export const absent: Readonly<Record<string, string>> = {
   'stores/remove-tombstone': 'tombstones are kept so that a removed store cannot rejoin; `stores` omits them',
   'admin/unsafe': 'use `karst ctl unsafe-recover`, which needs the cluster secret',
-  'admin/reset-ts': 'timestamps cannot be set manually; `karst ctl recover-pd` recovers them from the stores',
   'admin/base-alloc-id': 'ids cannot be set manually; `karst ctl recover-pd` recovers them from the stores',
   'checker': 'set `merge-schedule-limit` or `replica-schedule-limit` to 0, or `halt-scheduling` to true',
   'config/label-property': 'use placement rules, or evict-leader-scheduler',
