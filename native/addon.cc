@@ -92,6 +92,7 @@ static Napi::Object Init(Napi::Env env, Napi::Object exports) {
   karst::InitRecords(env, exports);
   karst::InitCoprocessor(env, exports);
   karst::InitIngest(env, exports);
+  karst::InitExport(env, exports);
   karst::InitRaftLog(env, exports);
   karst::InitHttp2(env, exports);
   karst::InitZstd(env, exports);

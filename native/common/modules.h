@@ -18,6 +18,7 @@ void InitRange(napi_env env, napi_value exports);
 void InitRecords(napi_env env, napi_value exports);
 void InitCoprocessor(napi_env env, napi_value exports);
 void InitIngest(napi_env env, napi_value exports);
+void InitExport(napi_env env, napi_value exports);
 void InitRaftLog(napi_env env, napi_value exports);
 void InitHttp2(napi_env env, napi_value exports);
 void InitZstd(napi_env env, napi_value exports);

@@ -2,7 +2,7 @@
 import { physicalOf } from '../common/ids.js'
 import type { Ts } from '../common/ids.js'
 import { BackupError, isDamage } from './errors.js'
-import { BackupFolder, missing } from './format.js'
+import { BackupFolder, missing, storedFiles } from './format.js'
 import type { Manifest } from './format.js'
 import type { BackupStorage } from './storage/api.js'
 import { Tasks } from './tasks.js'
@@ -33,11 +33,11 @@ export const backupFolders = async (storage: BackupStorage): Promise<BackupFolde
   (await storage.folders()).filter(name => /^\d{8}-\d{6}-\d{3}$/.test(name)).sort().reverse().map(name => new BackupFolder(storage, name))
 
 export function summaryOf({ folder, manifest: { ts, clusterId, base, files } }: Backup): Summary {
-  const total = (field: 'rows' | 'bytes' | 'storedBytes'): number =>
-    files.reduce((sum, file) => sum + (file.kind === 'etcd' ? 0 : file[field]), 0)
+  const data = files.filter(({ kind }) => kind !== 'etcd')
+  const total = (field: 'rows' | 'bytes'): number => data.reduce((sum, file) => sum + file[field], 0)
   return {
     name: folder.name, status: 'complete', ts, clusterId, base: base?.name, rows: total('rows'), bytes: total('bytes'),
-    storedBytes: total('storedBytes'),
+    storedBytes: data.flatMap(storedFiles).reduce((sum, file) => sum + file.storedBytes, 0),
   }
 }
 

@@ -25,7 +25,8 @@ import type { PdClient } from '../pd/api.js'
 import { keyspaceMax } from '../rawkv/codec.js'
 import { AbortWatch } from '../transport/outgoing/abort-watch.js'
 import type { RpcChannel } from '../transport/api.js'
-import type { Requests, Responses, RpcName } from '../wire/messages.js'
+import type { ExportRange, ExportTarget } from '../wire/bulk-messages.js'
+import type { Requests, Responses, RpcName, RpcResult } from '../wire/messages.js'
 import { isInternal } from './spaces.js'
 
 export interface LinkParts {
@@ -45,6 +46,7 @@ export type ReadTs = Ts | 'latest'
 /** `storeId` is that of the leader, or 0 if PD knows none. */
 export interface LedRegion { readonly endKey: Uint8Array; readonly storeId: number }
 
+type Done<N extends RpcName> = Outcome<N> & { kind: 'done' }
 type ReadAt = Requests['KvGet']['at']
 interface ReadResult { readonly value: Pick<Responses['KvGet'], 'errors'> }
 
@@ -83,11 +85,27 @@ export class ClusterLink {
   #deadline(): Deadline { return this.#calls.deadline(this.#parts.timeoutMs) }
 
   /** Sends a request that may be repeated to the region of an engine key. @throws KarstError */
-  async call<N extends RpcName>(name: N, kind: CallKind, key: Uint8Array, build: Build<N>): Promise<Outcome<N> & { kind: 'done' }> {
-    const settings = { kind, timeoutMs: this.#parts.timeoutMs, signal: undefined, attemptMs }
+  async call<N extends RpcName>(name: N, kind: CallKind, key: Uint8Array, build: Build<N>, silentMs = attemptMs): Promise<Done<N>> {
+    const settings = { kind, timeoutMs: this.#parts.timeoutMs, signal: undefined, attemptMs: silentMs }
     const outcome = await this.router.call(name, { key, isBefore: false }, build, settings)
     if (outcome.kind !== 'done') throw outcomeError(outcome)
     return outcome
+  }
+
+  /** Sends a request to one store, once. undefined: it did not respond. */
+  async callStore<N extends RpcName>(address: string, name: N, request: Requests[N]): Promise<RpcResult<N> | undefined> {
+    const channel = this.#parts.openChannel(address)
+    const called = await channel.call(name, request, { timeoutMs: Math.min(this.timeoutMs, attemptMs) }).finally(() => { channel.close() })
+    return called.answered ? called.result : undefined
+  }
+
+  /** Returns a function that has the leader write the next files of a range, and resolves the locks that it meets. */
+  exporter(ts: Ts): (target: ExportTarget, range: Omit<ExportRange, 'context' | 'ts' | 'resolvedLocks'>) => Promise<Done<'Export'>> {
+    const read = this.#reader(ts, true)
+    // The request includes an upload.
+    const silentMs = Math.max(attemptMs, Math.ceil(this.timeoutMs / 2))
+    return (target, range) => read(({ resolvedLocks }) =>
+      this.call('Export', 'read', range.start, context => ({ target, range: { ...range, context, ts, resolvedLocks } }), silentMs))
   }
 
   /** Sends a request that may be repeated to the PD leader. */

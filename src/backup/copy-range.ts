@@ -1,4 +1,4 @@
-/** Copies one range of the plan into files. */
+/** Copies a range into files through the command, for stores that cannot write to the location. */
 import { compareBytes, copyBytes, emptyBytes } from '../common/bytes.js'
 import type { Ts } from '../common/ids.js'
 import type { EngineRange } from '../common/key-codec.js'

@@ -1,12 +1,14 @@
 import { compareBytes, textKey, toHex } from '../common/bytes.js'
 import type { Ts } from '../common/ids.js'
+import type { EngineRange } from '../common/key-codec.js'
 import { restoreRecordKey, unfinishedRestoreText } from '../common/restore-record.js'
 import { backupFolders, chainOf, manifestPath, nameOf, planPath, summaryOf } from './catalog.js'
 import type { Backup, Summary } from './catalog.js'
 import type { ClusterLink, LedRegion } from './cluster-link.js'
 import { copyAll, copyChanges, copyRaw } from './copy-range.js'
+import { DirectExport } from './direct.js'
 import { BackupError, isDamage } from './errors.js'
-import { BackupFolder } from './format.js'
+import { BackupFolder, storedFiles } from './format.js'
 import type { DataFile, Manifest, Part, Plan } from './format.js'
 import { GcBarriers } from './gc-barriers.js'
 import { sameDigest, sumDigests } from './key-digest.js'
@@ -22,9 +24,11 @@ export interface CreateOptions extends WorkOptions {
   /** How long GC keeps the versions that the next incremental backup needs. 0: it does not. */
   readonly holdMs: number
   readonly karstVersion: string
+  /** false: all rows pass through the command, and the stores learn neither the location nor its credentials. */
+  readonly isDirect?: boolean
 }
 
-export interface Created extends Summary { readonly isResumed: boolean }
+export interface Created extends Summary { readonly isResumed: boolean; readonly warnings: readonly string[] }
 
 const tsOf = (text: string): Ts => BigInt(text) as Ts
 const fullAdvice = 'Take a full backup'
@@ -48,7 +52,8 @@ export async function createBackup(link: ClusterLink, storage: BackupStorage, op
     }
     const folder = new BackupFolder(storage, nameOf(tsOf(plan.ts)))
     if (!isResumed) await writePlan(folder, plan).catch((error: unknown) => barrier.dropAndThrow(error))
-    const parts = await copyRanges(link, folder, plan, options)
+    const direct = options.isDirect === false ? undefined : await DirectExport.open(link, folder)
+    const parts = await copyRanges({ link, folder, direct }, plan, options)
     if (base !== undefined && !sameDigest(sumDigests(parts.map(part => part.baseDigest)), base.manifest.digest)) {
       await barrier.dropAndThrow(new BackupError('BaseUnusable', `keys were destroyed or ingested outside transactions since backup ${
         base.folder.name}, for example when GC removed a dropped table. ${fullAdvice}`))
@@ -70,7 +75,8 @@ export async function createBackup(link: ClusterLink, storage: BackupStorage, op
     // Until here the previous backup is the newest, and the next incremental one needs its hold.
     if (options.holdMs > 0) await barrier.hold(tsOf(plan.ts), options.holdMs)
     await barrier.drop()
-    return { ...summaryOf({ folder, manifest }), isResumed }
+    const warnings = direct?.obstacle === undefined ? [] : [`rows passed through this command, which is slower (${direct.obstacle})`]
+    return { ...summaryOf({ folder, manifest }), isResumed, warnings }
   } finally {
     barrier.stopRenewing()
   }
@@ -126,9 +132,12 @@ async function newPlan(link: ClusterLink, ts: Ts, base: Backup | undefined): Pro
   return base === undefined ? plan : { ...plan, base: { name: base.folder.name, ts: base.manifest.ts } }
 }
 
-async function copyRanges(link: ClusterLink, folder: BackupFolder, plan: Plan, options: WorkOptions): Promise<Part[]> {
+interface Route { readonly link: ClusterLink; readonly folder: BackupFolder; readonly direct: DirectExport | undefined }
+
+async function copyRanges({ link, folder, direct }: Route, plan: Plan, options: WorkOptions): Promise<Part[]> {
   const tasks = new Tasks(options, plan.ranges.length)
   const copy = { link, folder, tasks, ts: tsOf(plan.ts) }
+  const baseTs = plan.base && tsOf(plan.base.ts)
   const finished = await folder.storage.sizes(`${folder.name}/parts`)
   const regions = await link.regions()
   return await tasks.run(plan.ranges, async ({ kind, start, end }, index) => {
@@ -136,8 +145,9 @@ async function copyRanges(link: ClusterLink, folder: BackupFolder, plan: Plan, o
     const earlier = finished.has(name) ? await folder.readDocument<Part>(`parts/${name}`).catch(undefinedIfDamaged) : undefined
     if (earlier !== undefined && await areIntact(folder, earlier.files)) return earlier
     const range = { start: Buffer.from(start, 'hex'), end: Buffer.from(end, 'hex') }
-    const part = await (kind === 'raw' ? copyRaw(copy, range)
-      : plan.base === undefined ? copyAll(copy, range) : copyChanges(copy, range, tsOf(plan.base.ts)))
+    const stream = (rest: EngineRange): Promise<Part> =>
+      kind === 'raw' ? copyRaw(copy, rest) : baseTs === undefined ? copyAll(copy, rest) : copyChanges(copy, rest, baseTs)
+    const part = await (direct?.copy(copy, kind, range, baseTs, stream) ?? stream(range))
     // An empty range is quicker to read again than to record.
     if (part.files.length + part.digest.keys > 0) await folder.writeDocument(`parts/${name}`, part)
     return part
@@ -146,7 +156,7 @@ async function copyRanges(link: ClusterLink, folder: BackupFolder, plan: Plan, o
 
 async function areIntact(folder: BackupFolder, files: readonly DataFile[]): Promise<boolean> {
   try {
-    for (const file of files) await folder.readStored(file)
+    for (const file of files.flatMap(storedFiles)) await folder.readStored(file)
     return true
   } catch (error) {
     if (!isDamage(error)) throw error

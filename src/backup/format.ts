@@ -3,6 +3,7 @@ import { createHash } from 'node:crypto'
 import { promisify } from 'node:util'
 import { gunzip, gzip } from 'node:zlib'
 import { startsWith, toHex } from '../common/bytes.js'
+import { StorageError } from '../common/errors.js'
 import { isObject, parseJson } from '../common/json.js'
 import { PackedRows, rowHeaderBytes } from '../common/rows.js'
 import type { Row } from '../common/rows.js'
@@ -10,20 +11,29 @@ import { BackupError } from './errors.js'
 import type { KeyDigest } from './key-digest.js'
 import { spaceOf } from './spaces.js'
 import type { RowKind } from './spaces.js'
+import { readSstFiles } from './sst-rows.js'
 import type { BackupStorage } from './storage/api.js'
 
-export const formatVersion = 1
+/** Version 2 adds SST files. A document that names none is written as version 1, which release 0.3.0 reads too. */
+export const formatVersion = 2
 /** A file is closed when its rows have this size. Backup and restore hold one file per task in memory. */
 export const fileBytes = 4 << 20
 
 /** put, delete: transactional keys. raw: raw rows in their stored form. etcd: keys of PD's etcd store. */
 export type FileKind = 'put' | 'delete' | 'raw' | 'etcd'
 
-export interface DataFile {
-  readonly kind: FileKind
-  /** The SHA-256 of the stored file, which is named after it. */
+export interface StoredFile {
+  /** The file is named after it. */
   readonly sha256: string
   readonly storedBytes: number
+  /** Absent: gzip, written by the command. */
+  readonly format?: 'sst'
+}
+
+export interface DataFile extends StoredFile {
+  readonly kind: FileKind
+  /** A second SST file, with the long values of the puts. */
+  readonly values?: Omit<StoredFile, 'format'>
   readonly bytes: number
   readonly rows: number
   /** The file's first key, in hex. Except in an etcd file, all keys are in its space. */
@@ -69,11 +79,12 @@ const damaged = (path: string): BackupError =>
 export const missing = (path: string): BackupError =>
   new BackupError('FileMissing', `${path} is missing. Put it back, or use another backup`)
 
-export const dataName = ({ sha256: hash }: Pick<DataFile, 'sha256'>): string => `${hash}.gz`
+export const dataName = ({ sha256: hash, format }: Omit<StoredFile, 'storedBytes'>): string => `${hash}.${format ?? 'gz'}`
+export const storedFiles = (file: DataFile): StoredFile[] => file.values === undefined ? [file] : [file, { ...file.values, format: 'sst' }]
 export const spaceOfFile = ({ firstKey }: DataFile): Uint8Array => spaceOf(Buffer.from(firstKey, 'hex'))
 
 export async function writeDocument(storage: BackupStorage, path: string, content: Document): Promise<void> {
-  const checked = { version: formatVersion, content }
+  const checked = { version: 'files' in content && content.files.some(({ format }) => format === 'sst') ? formatVersion : 1, content }
   await storage.write(path, Buffer.from(JSON.stringify({ ...checked, sha256: sha256(JSON.stringify(checked)) })))
 }
 
@@ -84,9 +95,9 @@ export async function readDocument<Content extends Document>(storage: BackupStor
   const parsed = parseJson(String(bytes))
   const { version, content, sha256: hash } = parsed.ok && isObject(parsed.value) ? parsed.value : {} as Record<string, unknown>
   if (hash !== sha256(JSON.stringify({ version, content }))) throw damaged(storage.describe(path))
-  if (version === formatVersion) return content as Content
+  if (version === 1 || version === formatVersion) return content as Content
   throw new BackupError('UnsupportedFormat',
-    `${storage.describe(path)} has format version ${String(version)}, and this karst reads version ${formatVersion}: use a newer karst`)
+    `${storage.describe(path)} has format version ${String(version)}, and this karst reads up to ${formatVersion}: use a newer karst`)
 }
 
 /** The folder of one backup. */
@@ -113,7 +124,7 @@ export class BackupFolder {
   }
 
   /** The compressed file, with its checksum checked. @throws BackupError */
-  async readStored(file: DataFile): Promise<Buffer> {
+  async readStored(file: StoredFile): Promise<Buffer> {
     const path = `data/${dataName(file)}`
     const stored = await this.storage.read(`${this.name}/${path}`)
     if (stored === undefined) throw missing(this.describe(path))
@@ -123,14 +134,22 @@ export class BackupFolder {
 
   /** @throws BackupError */
   async readData(file: DataFile): Promise<PackedRows> {
-    const stored = await this.readStored(file)
-    return new PackedRows(await promisify(gunzip)(stored, { chunkSize: file.bytes + 64, maxOutputLength: file.bytes }), file.rows)
+    const { kind, format, rows, bytes } = file
+    const [keys, values] = await Promise.all(storedFiles(file).map(one => this.readStored(one)))
+    if (format === undefined || kind === 'etcd') {
+      return new PackedRows(await promisify(gunzip)(keys!, { chunkSize: bytes + 64, maxOutputLength: bytes }), rows)
+    }
+    return await readSstFiles({ kind, keys: keys!, values, rows, bytes }).catch((cause: unknown) => {
+      if (!(cause instanceof StorageError)) throw cause
+      throw new BackupError('ChecksumMismatch',
+        `${this.describe(`data/${dataName(file)}`)} cannot be read: ${cause.message}. Use another backup`, { cause })
+    })
   }
 
   /** The problems that show without reading the files. */
   async checkSizes(files: readonly DataFile[]): Promise<BackupError[]> {
     const sizes = await this.storage.sizes(`${this.name}/data`)
-    return files.filter(file => sizes.get(dataName(file)) !== file.storedBytes)
+    return files.flatMap(storedFiles).filter(file => sizes.get(dataName(file)) !== file.storedBytes)
       .map(file => (sizes.has(dataName(file)) ? damaged : missing)(this.describe(`data/${dataName(file)}`)))
   }
 }

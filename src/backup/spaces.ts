@@ -22,6 +22,9 @@ export const spaceOf = (key: Uint8Array): Uint8Array => key.subarray(0, key[0] =
 export const restorePrefix = 'karst-restore/'
 const internalPrefixes = [restorePrefix, ...metadataPrefixes].map(prefix => wireKey(keyspaceMax, utf8(prefix)))
 
+/** The keyspace of those keys. */
+export const internalRange = prefixRange(wireKey(keyspaceMax, utf8('')))
+
 /** Whether a raw key describes its own cluster, and must not be copied to another. */
 export const isInternal = (key: Uint8Array): boolean => key[3] === 0xff && internalPrefixes.some(prefix => startsWith(key, prefix))
 

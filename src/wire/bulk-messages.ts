@@ -3,6 +3,43 @@ import type { KeyError } from '../common/key-error.js'
 import type { PackedRows } from '../common/rows.js'
 import type { RequestContext } from './context.js'
 
+export interface ExportTarget {
+  /** Used without `s3`. */
+  readonly directory: string
+  readonly s3: Readonly<Record<S3Field, string>> | undefined
+  /** The data files go there, named after their SHA-256. This path and the next are relative to the location. */
+  readonly folder: string
+  /** A store writes nothing unless the file of this name plus `.token` holds `token`. */
+  readonly tokenPath: string
+  readonly token: string
+}
+
+type S3Field = 'bucket' | 'prefix' | 'endpoint' | 'region' | 'accessKey' | 'secretAccessKey' | 'sessionToken'
+
+export interface ExportRange {
+  readonly context: RequestContext
+  readonly isRaw: boolean
+  /** Clipped to the region. */
+  readonly start: Uint8Array
+  readonly end: Uint8Array
+  readonly ts: Ts
+  /** Only changes after this timestamp are exported. 0: all rows are. */
+  readonly sinceTs: Ts
+  readonly resolvedLocks: readonly Ts[]
+  /** The files end when their rows have this size. */
+  readonly fileBytes: number
+}
+
+export interface ExportedFile {
+  /** `default`, `write` or `deletes`. */
+  readonly part: string
+  readonly sha256: Uint8Array
+  readonly storedBytes: number
+  readonly rows: number
+  readonly rowBytes: number
+  readonly firstKey: Uint8Array
+}
+
 /** Bulk reads and writes for index builds, backup and restore. Rows have wire keys, and ranges have engine keys. */
 export interface BulkRequests {
   /** Writes committed versions without a transaction. Without keys it only checks that the store leads the region. */
@@ -15,6 +52,8 @@ export interface BulkRequests {
   RawIngest: { readonly context: RequestContext; readonly rows: PackedRows }
   /** One page of the live raw rows in [start, end), of any keyspace. An empty end means the end of the region. */
   RawExport: { readonly context: RequestContext; readonly start: Uint8Array; readonly end: Uint8Array }
+  /** Writes the next SST files of a range. Without a range it checks the target, and without that only whether the store can export. */
+  Export: { readonly target: ExportTarget | undefined; readonly range: ExportRange | undefined }
   /** A page of the keys of PD's etcd store that a backup keeps. The last page is empty. */
   PdExport: { readonly after: Uint8Array }
   /** Puts etcd keys, and makes the leader move its timestamps above `afterTs`. A new leader may not know of that: check with Tso. */
@@ -26,6 +65,15 @@ export interface BulkResponses {
   RawIngest: { readonly kind?: undefined }
   /** Values are in their stored form (rawkv/codec.ts). `resume`: the next page's start, or undefined at the end of the range or region. */
   RawExport: { readonly rows: PackedRows; readonly resume: Uint8Array | undefined }
+  Export: {
+    readonly errors: readonly KeyError[]
+    readonly files: readonly ExportedFile[]
+    /** Of the transactional keys that exist at `ts` and at `sinceTs`. */
+    readonly digests: readonly { readonly keys: number; readonly sum: number }[]
+    readonly resume: Uint8Array | undefined
+    /** Why the store cannot use the target. Empty: it can. */
+    readonly failure: string
+  }
   PdExport: { readonly rows: PackedRows }
   PdIngest: { readonly kind?: undefined }
 }

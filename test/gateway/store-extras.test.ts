@@ -177,7 +177,7 @@ for (const api of [1, 2] as const) {
       const [feed] = (await client.call('/cdcpb.ChangeData/EventFeed', framed(Buffer.of(0x10, 9)))).messages
       t.match(codecOf<ChangeDataEvent>('cdcpb.ChangeDataEvent').decode(feed!).events, [{ regionId: 9n, error: { compatibility: Object } }])
       const [backup] = (await client.call('/backup.Backup/backup', framed(Buffer.alloc(0)))).messages
-      t.match(codecOf<BackupResponse>('backup.BackupResponse').decode(backup!).error?.msg, /does not support BR/)
+      t.match(codecOf<BackupResponse>('backup.BackupResponse').decode(backup!).error?.msg, /does not support this kind of storage/)
     })
 
     await t.test('a batch command that is newer than our .proto gets a final error under its own field number', async t => {

@@ -5,7 +5,7 @@ import { readTsOf } from '../../src/gateway/keys/txn-keys.js'
 import { startCluster } from '../../src/server/cluster.js'
 import { GrpcClient } from './grpc-client.js'
 
-await t.test('BR and FLASHBACK CLUSTER are refused at their first step', async t => {
+await t.test('BR may hold GC, and FLASHBACK CLUSTER is refused at its first step', async t => {
   const cluster = await startCluster({ stores: 1 })
   const address = cluster.pdAddresses[0]!
   const pd = new GrpcClient<PDService>(address, 'pdpb.PD')
@@ -15,8 +15,9 @@ await t.test('BR and FLASHBACK CLUSTER are refused at their first step', async t
   })
   const safePoint = await cluster.client().pd.tso(1)
   const hold = (id: string): Promise<unknown> => pd.call('UpdateServiceGCSafePoint', { serviceId: Buffer.from(id), TTL: 60n, safePoint })
-  await t.rejects(hold(`br-${randomUUID()}`), /does not support BR/)
-  await t.resolves(hold('br-of-my-own'))
+  const owner = `br-${randomUUID()}`
+  await hold(owner)
+  t.match((await cluster.client().pd.getGcStatus()).barriers, [{ owner, ts: safePoint }])
   const read = async (caller: string): Promise<string> =>
     await (await fetch(`http://${address}/pd/api/v1/config/schedule`, { headers: { 'X-Caller-ID': caller } })).text()
   t.match(await read('tidb-info-syncer'), /does not support FLASHBACK CLUSTER/)

@@ -1,9 +1,15 @@
+import type { ExportTarget } from '../../wire/bulk-messages.js'
+
+export type SharedLocation = Pick<ExportTarget, 'directory' | 's3'>
+
 /** A place that holds backups. Paths use `/` and are relative to it. Methods reject with BackupError. */
 export interface BackupStorage {
   /** The URL of the server, if the user has named one. Otherwise empty. */
   readonly endpoint: string
   /** The path as the user knows it, for messages. */
   describe(path: string): string
+  /** How a store reaches this place, with credentials. Call it after another request. undefined: that is not known. */
+  location?(): Promise<SharedLocation | undefined>
   /** Atomic and durable: a reader sees the whole file or none. */
   write(path: string, bytes: Uint8Array): Promise<void>
   /** undefined: there is no such file. */

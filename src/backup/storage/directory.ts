@@ -4,7 +4,7 @@ import type { FileHandle } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
 import { ignore } from '../../common/assert.js'
 import { BackupError } from '../errors.js'
-import type { BackupStorage } from './api.js'
+import type { BackupStorage, SharedLocation } from './api.js'
 
 export class DirectoryStorage implements BackupStorage {
   readonly endpoint = ''
@@ -17,6 +17,8 @@ export class DirectoryStorage implements BackupStorage {
   }
 
   describe(path: string): string { return join(this.#root, path) }
+
+  location(): Promise<SharedLocation> { return Promise.resolve({ directory: this.#root, s3: undefined }) }
 
   async write(path: string, bytes: Uint8Array): Promise<void> {
     const target = this.describe(path)

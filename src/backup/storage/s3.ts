@@ -5,7 +5,7 @@ import { setImmediate as nextIteration } from 'node:timers/promises'
 import { GetObjectCommand, ListObjectsV2Command, PutObjectCommand, S3Client, S3ServiceException } from '@aws-sdk/client-s3'
 import type { ListObjectsV2CommandOutput, PutObjectCommandInput, S3ClientConfig } from '@aws-sdk/client-s3'
 import { BackupError } from '../errors.js'
-import type { BackupStorage } from './api.js'
+import type { BackupStorage, SharedLocation } from './api.js'
 
 export interface S3Options {
   readonly bucket: string
@@ -128,14 +128,30 @@ export class S3Storage implements BackupStorage {
   readonly endpoint: string
   readonly #options: S3Options
   readonly #client: S3Client
+  /** Of the last request. */
+  #host = ''
 
   constructor(options: S3Options) {
     this.#options = options
     this.endpoint = options.endpoint?.replace(/\/+$/, '') ?? ''
     this.#client = openClient(options)
+    this.#client.middlewareStack.add(next => args => {
+      this.#host = (args.request as { hostname: string }).hostname
+      return next(args)
+    }, { step: 'finalizeRequest' })
   }
 
   describe(path: string): string { return `s3://${this.#options.bucket}/${this.#options.prefix}${path}` }
+
+  async location(): Promise<SharedLocation | undefined> {
+    const { bucket, prefix } = this.#options
+    // A profile may name another server. A store without that endpoint would send the files to AWS.
+    if (this.endpoint === '' && !/\.amazonaws\.com(\.cn)?$/.test(this.#host)) return undefined
+    const { config } = this.#client
+    const { accessKeyId: accessKey, secretAccessKey, sessionToken = '' } = await config.credentials()
+    const region = await config.region()
+    return { directory: '', s3: { bucket, prefix, endpoint: this.endpoint, region, accessKey, secretAccessKey, sessionToken } }
+  }
 
   async write(path: string, body: Uint8Array, signal?: AbortSignal): Promise<void> {
     const { storageClass, sse, sseKmsKeyId, acl } = this.#options.upload ?? {}

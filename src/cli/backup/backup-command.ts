@@ -26,6 +26,7 @@ interface Options extends LinkOptions {
   readonly incremental?: true
   readonly hold?: number
   readonly metadata: boolean
+  readonly direct: boolean
   readonly keepData?: true
   readonly force?: true
 }
@@ -72,6 +73,7 @@ export function register(program: Command): void {
   connected(paced(add('create', 'back up a running cluster', create), '128MiB'))
     .option('--incremental', 'copy only the transactional changes since the newest backup, and all raw data')
     .option('--hold <duration>', 'hold GC for this long, so that the next backup can be incremental', durationOption)
+    .option('--no-direct', 'pass all rows through this command, and send the stores neither the location nor its credentials')
   add('list', 'list the backups of a location', list)
   paced(named(add('verify', 'check every file of a backup and of those that it builds on', verify)), '0')
   connected(paced(named(add('restore', 'restore a backup into an empty cluster', restore)), '0'))
@@ -98,13 +100,16 @@ const working = <T>(unit: string, { concurrency, rate }: Options, work: Work<T>)
   withProgressBar(unit, onProgress => work({ concurrency, bytesPerSecond: rate, onProgress }))
 
 const create: Action = async (storage, options) => {
-  const settings = { isIncremental: options.incremental === true, holdMs: options.hold ?? 0, karstVersion: karstVersion() }
+  const settings = {
+    isIncremental: options.incremental === true, holdMs: options.hold ?? 0, karstVersion: karstVersion(), isDirect: options.direct,
+  }
   const created = await withLink(options, link =>
     working('ranges', options, work => createBackup(link, storage, { ...work, ...settings })))
   if (options.json) return printJson(created)
   const { name, base, rows, bytes = 0, storedBytes = 0, isResumed } = created
   const what = `${isResumed ? 'resumed and finished' : 'created'} ${base === undefined ? 'full' : 'incremental'} backup ${name}`
   printLine(`${what}: ${rows} rows, ${sizeText(bytes)} (${sizeText(storedBytes)} stored)`)
+  for (const warning of created.warnings) printLine(`! ${warning}`)
 }
 
 const list: Action = async (storage, options) => {

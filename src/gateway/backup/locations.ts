@@ -19,7 +19,7 @@ export function refuseCipher(cipher: CipherInfo | undefined): void {
 }
 
 /** @throws ExternalStorageError */
-function admit(external: ExternalStorages, client: Client): void {
+async function admit(external: ExternalStorages, client: Client): Promise<void> {
   const { identity, remote } = client
   const host = remote.substring(0, remote.lastIndexOf(':')).replace(/^\[|\]$/g, '')
   const hasHeader = (name: string): boolean => client.metadata(name) !== undefined
@@ -28,7 +28,7 @@ function admit(external: ExternalStorages, client: Client): void {
     if (denial !== undefined) throw new ExternalStorageError('denied', denial)
   } else if (isProxied(hasHeader)) {
     throw new ExternalStorageError('denied', 'without TLS, a forwarded call cannot name a storage location: call the store directly')
-  } else if (!isFromLoopback(host, hasHeader) && !external.isTidbHost(host)) {
+  } else if (!isFromLoopback(host, hasHeader) && !await external.isTidbHost(host)) {
     throw new ExternalStorageError('denied', `${host} may not name a storage location: list it in security.tidb-hosts on every PD member`)
   }
 }
@@ -53,6 +53,6 @@ function locationOf(backend: StorageBackend | undefined): StorageLocation {
 export async function openBackend(
   external: ExternalStorages, client: Client, backend: StorageBackend | undefined,
 ): Promise<ExternalStorage> {
-  admit(external, client)
+  await admit(external, client)
   return await external.open(locationOf(backend))
 }

@@ -27,5 +27,5 @@ export interface ExternalStorages {
   /** @throws ExternalStorageError */
   open(location: StorageLocation): Promise<ExternalStorage>
   /** Whether PD's `security.tidb-hosts` lists an IP address. */
-  isTidbHost(address: string): boolean
+  isTidbHost(address: string): Promise<boolean>
 }

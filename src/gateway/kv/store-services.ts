@@ -2,7 +2,8 @@ import { compareBytes, emptyBytes } from '../../common/bytes.js'
 import { encodeBytes } from '../../common/memcomparable.js'
 import type { Coprocessor } from '../../coprocessor/api.js'
 import { bareCommands } from '../keys/v1-calls.js'
-import type { ExternalStorages } from '../backup/storage.js'
+import { addBackupService } from '../backup/backup-service.js'
+import type { BackupServiceOptions } from '../backup/backup-service.js'
 import { batchBytesMax, batchCommands } from './batch-commands.js'
 import { coprocessorCommands } from './coprocessor.js'
 import type { TikvService } from '../generated/tikvpb.js'
@@ -32,13 +33,11 @@ import { statusCommands } from './txn-status.js'
 import { writeCommands } from './txn-writing.js'
 import { addUnsupportedServices, unsupportedCommands } from './unsupported.js'
 
-export interface StoreGrpcOptions extends StoreCallsOptions {
+export interface StoreGrpcOptions extends StoreCallsOptions, BackupServiceOptions {
   readonly destroyRange: DestroyRange
   readonly coprocessor?: Coprocessor
   /** Without it the port has no ImportSST service. */
   readonly uploads?: Uploads
-  /** Without it, calls that name a storage location are refused. */
-  readonly external?: ExternalStorages
   /** The addresses at which the cluster's stores serve this port's key view. Calls are forwarded to these only. Default: none. */
   readonly storeAddresses?: () => Promise<readonly string[]>
   readonly tls?: ForwarderTls | undefined
@@ -57,6 +56,7 @@ export function storeServices(options: StoreGrpcOptions): GrpcServer {
   const server = new GrpcServer(env, { oversizedBytesMax: batchBytesMax * 4 / 3, forwardTo: storeAddresses, tls: options.tls })
   server.add<TikvService>('tikvpb.Tikv', commands, { BatchCommands: batchCommands(env, commands, points) }, largeRequests)
   if (options.uploads !== undefined) addImportService(server, calls, options.uploads)
+  addBackupService(server, options)
   addUnsupportedServices(server)
   return server
 }

@@ -2,7 +2,6 @@
  * Calls that karst does not implement, and that clients would retry after a gRPC status: client-go takes any status for a network
  * failure. These are refused inside a response instead.
  */
-import type { BackupService } from '../generated/backup.js'
 import type { ChangeDataEvent, ChangeDataRequest, ChangeDataService } from '../generated/cdcpb.js'
 import type { TikvService } from '../generated/tikvpb.js'
 import type { BidiStream, UnaryCalls } from '../grpc/call.js'
@@ -28,7 +27,4 @@ async function refuseFeed(stream: BidiStream<ChangeDataRequest, ChangeDataEvent>
 
 export function addUnsupportedServices(server: GrpcServer): void {
   server.add<ChangeDataService>('cdcpb.ChangeData', {}, { EventFeed: refuseFeed, EventFeedV2: refuseFeed })
-  server.add<BackupService>('backup.Backup', {}, {
-    backup: (_request, stream) => stream.send({ error: { msg: 'karst does not support BR (backup.Backup): export the data through SQL' } }),
-  })
 }

@@ -11,8 +11,6 @@ type SafePoints = 'GetGCSafePoint' | 'UpdateGCSafePoint' | 'UpdateServiceGCSafeP
 
 /** The service name of TiDB's garbage collector. PD's own collector yields to it. */
 export const collector = 'gc_worker'
-/** BR sets this safe point before it backs up or restores anything. It would retry any later refusal for minutes. */
-const brService = /^br-[0-9a-f-]{36}$/
 /** The TTL of a hold without a time limit. */
 const unlimited = 2n ** 63n - 1n
 const msMax = BigInt(Number.MAX_SAFE_INTEGER)
@@ -33,7 +31,6 @@ export const safePointCalls = (pd: PdClient): Pick<UnaryCalls<PDService>, SafePo
     const denial = call?.identity?.barrierDenial(ttlMsOf(TTL))
     if (denial !== undefined) throw new CallError(Status.PERMISSION_DENIED, denial)
     const service = new TextDecoder().decode(serviceId)
-    if (brService.test(service)) throw new CallError(Status.UNIMPLEMENTED, 'karst does not support BR: use `karst backup` or Dumpling')
     const owner = call?.identity?.barrierOwner(service) ?? service
     const lowest = lowestOf(await set(pd, owner, safePoint, ttlMsOf(TTL)))
     return { header, ...lowest, serviceId: new TextEncoder().encode(lowest.service) }

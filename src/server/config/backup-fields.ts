@@ -1,4 +1,5 @@
 import { parseAllowed } from '../external/allowed-locations.js'
+import { sizes } from './common-fields.js'
 import type { Field, Rule } from './fields.js'
 import type { ConfigValues } from './load.js'
 
@@ -11,6 +12,14 @@ export const backupFields: readonly Field[] = [
   {
     key: 'backup.use-node-credentials', kind: 'boolean', default: false,
     doc: 'Use the AWS credential chain of the store\'s process for a request that has no S3 credentials. Otherwise it is refused.',
+  },
+  {
+    key: 'backup.max-bytes-per-sec', kind: 'size', default: 128 * sizes.mib, min: sizes.mib, max: 64 * sizes.gib, mayBeZero: true,
+    isLive: true, doc: 'Uncompressed bytes per second that all backups together may read on this store. 0: no limit.',
+  },
+  {
+    key: 'backup.sst-max-size', kind: 'size', default: 32 * sizes.mib, min: sizes.kib, max: 512 * sizes.mib, isLive: true,
+    doc: 'Uncompressed size at which a store ends a backup file. It builds two files at a time, in memory.',
   },
 ]
 
@@ -28,6 +37,9 @@ export interface BackupSettings {
   /** The allowed storage locations. Empty: any location. */
   readonly allowedLocations: readonly string[]
   readonly usesNodeCredentials: boolean
+  /** 0: no limit. */
+  readonly bytesPerSecond: number
+  readonly fileBytes: number
   /** The configuration file, and the keys and secrets that it names. An unset one is empty. */
   readonly ownFiles: readonly string[]
 }
@@ -36,5 +48,6 @@ const fileKeys = ['ca-path', 'cacert-path', 'cert-path', 'key-path', 'cluster-se
 
 export const backupSettings = (values: ConfigValues): BackupSettings => ({
   allowedLocations: values.list('backup.allowed-locations'), usesNodeCredentials: values.boolean('backup.use-node-credentials'),
+  bytesPerSecond: values.number('backup.max-bytes-per-sec'), fileBytes: values.number('backup.sst-max-size'),
   ownFiles: [values.file, ...fileKeys.map(key => values.text(key))],
 })

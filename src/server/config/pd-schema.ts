@@ -48,7 +48,8 @@ const memberFields: readonly Field[] = [
   {
     key: 'security.tidb-hosts', kind: 'list', default: [], flag: 'tidb-hosts',
     doc: 'IP addresses and networks, such as 10.0.0.0/24, from which TiDB may change placement rules, region labels, operators and '
-      + 'schedulers over HTTP. They cannot change stores or PD members. Set it on every member. Empty: loopback only.',
+      + 'schedulers over HTTP, and from which BR may back up and restore. They cannot change stores or PD members. Set it on every '
+      + 'member. Empty: loopback only.',
   },
   {
     key: 'grpc-addr', kind: 'address', default: '', flag: 'grpc-addr',

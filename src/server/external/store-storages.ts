@@ -24,27 +24,28 @@ const noop: Backend = {
 }
 
 type Settings = Pick<BackupSettings, 'allowedLocations' | 'usesNodeCredentials' | 'ownFiles'>
+type TidbHosts = () => Promise<readonly string[]> | readonly string[]
 
 /**
  * Opens the locations that requests name, and keeps them away from what they must not reach.
  * @param folder  the store's data folder; undefined if its data is in memory
- * @param tidbHosts  PD's `security.tidb-hosts`, from the latest heartbeat response
+ * @param tidbHosts  PD's `security.tidb-hosts`
  */
-export const storeStorages = (settings: Settings, folder: string | undefined, tidbHosts: () => readonly string[]): ExternalStorages =>
+export const storeStorages = (settings: Settings, folder: string | undefined, tidbHosts: TidbHosts): ExternalStorages =>
   new StoreStorages(settings, folder, tidbHosts)
 
 class StoreStorages implements ExternalStorages {
   readonly #settings: Settings
   readonly #ownPaths: OwnPaths
   readonly #allowed: readonly string[]
-  readonly isTidbHost: (address: string) => boolean
+  readonly isTidbHost: (address: string) => Promise<boolean>
 
-  constructor(settings: Settings, folder: string | undefined, tidbHosts: () => readonly string[]) {
+  constructor(settings: Settings, folder: string | undefined, tidbHosts: TidbHosts) {
     this.#settings = settings
     const secretFile = defaultClusterSecretFile(process.env['HOME'] ?? '')
     this.#ownPaths = new OwnPaths(folder, () => [...settings.ownFiles, secretFile, ...ownLogFiles()])
     this.#allowed = settings.allowedLocations.flatMap(entry => parseAllowed(entry) ?? [])
-    this.isTidbHost = address => hostList(tidbHosts())(address)
+    this.isTidbHost = async address => hostList(await tidbHosts())(address)
   }
 
   async open(location: StorageLocation): Promise<ExternalStorage> {

@@ -2,6 +2,8 @@ import type { Socket } from 'node:net'
 import type { Env } from '../../common/env.js'
 import type { StoreId } from '../../common/ids.js'
 import type { Coprocessor } from '../../coprocessor/api.js'
+import type { Exports } from '../../gateway/backup/api.js'
+import type { ExternalStorages } from '../../gateway/backup/storage.js'
 import { around, hiding } from '../../gateway/keys/hidden-keys.js'
 import { Uploads } from '../../gateway/import/uploads.js'
 import { addressOn, bareKeysOf, recordedView, viewOf } from '../../gateway/keys/key-view.js'
@@ -16,7 +18,6 @@ import type { StoreSettings } from '../config/store-schema.js'
 import { openConnection } from '../connection.js'
 import type { Connection } from '../connection.js'
 import { scratchDisk } from '../data/scratch-disk.js'
-import { storeStorages } from '../external/store-storages.js'
 import type { DiagnosedNode } from '../diagnostics/service.js'
 import { refusalLog } from './counted-log.js'
 import { ConnectionSlots, listenGrpc } from './grpc-listener.js'
@@ -42,6 +43,8 @@ export interface StoreGrpcHost {
   readonly diagnosed: DiagnosedNode
   readonly handlers: RpcHandlers
   readonly coprocessor: Coprocessor
+  readonly exports: Exports
+  readonly external: ExternalStorages
   /** 0 until the store has joined its cluster. */
   readonly storeId: () => StoreId | 0
   readonly clusterId: () => bigint
@@ -131,7 +134,7 @@ export class StoreGrpc {
       const { addDiagnostics } = await import('../diagnostics/service.js')
       return addDiagnostics(storeServices({
         coprocessor: this.#host.coprocessor, uploads: this.#opened.keep(new Uploads(env, scratchDisk(this.#host.folder))),
-        external: storeStorages(this.#host.settings.backup, this.#host.folder, () => []),
+        exports: this.#host.exports, external: this.#host.external, hiddenKeys: () => isHiding() ? hidden : undefined,
         env, handlers: hidden ? hiding(handlers, hidden, isHiding) : handlers, storeId, clusterId, destroyRange, storeAddresses,
         bareKeys, ...(tls && { tls: { dialOptions: (host: string) => tls.credentials.dialOptions(host), problemOf: dialProblem } }),
       }), this.#host.diagnosed)

@@ -19,6 +19,10 @@ import type { LiveConfig } from '../config/live.js'
 import { updateStoreSettings } from '../config/store-schema.js'
 import type { StoreSettings } from '../config/store-schema.js'
 import { RecentLog } from '../diagnostics/recent-log.js'
+import { exportHandler } from '../export/export-handler.js'
+import { Exporter } from '../export/exporter.js'
+import { storeStorages } from '../external/store-storages.js'
+import { tidbHostsOf } from '../external/tidb-hosts.js'
 import { warnIfExposed } from '../network/node-tls.js'
 import type { NodeTls } from '../network/node-tls.js'
 import { StoreGrpc } from '../network/store-grpc.js'
@@ -238,10 +242,15 @@ export class StoreNode implements StorePageSource {
     const coprocessor = new CoprocessorService({ env: this.env, settings: settings.coprocessor, reads: () => assembly.txns })
     this.#closers.add(() => coprocessor.close())
     assembly.latencies.load = () => ({ process: processLoad(), coprocessor: coprocessorLoad(coprocessor.metrics()) })
+    const folder = this.#storage?.folder
+    const exports = new Exporter({ settings: settings.backup, store: () => assembly.store, reads: () => assembly.txns })
+    this.#closers.add(() => exports.close())
+    const external = storeStorages(settings.backup, folder, tidbHostsOf(this.env.clock, () => assembly.pd))
     const handlers = this.#tls === undefined ? assembly.handlers : withRoleLimits(assembly.handlers)
     this.#server = await assembly.listen(settings.address, {
       budgets: settings.budgets, handlers: {
         ...handlers, SurveyStore: surveyHandler(() => this.#surveyed()), Query: queryHandler(coprocessor),
+        Export: exportHandler({ env: this.env, exports, external, storeId: () => this.storeId, isInMemory: folder === undefined }),
         ...this.config && { Configure: configureHandler(this.env, this.config) },
       },
     }).catch((error: unknown) => {
@@ -250,11 +259,10 @@ export class StoreNode implements StorePageSource {
     })
     const server = this.#server
     this.#closers.add(() => { server.close() })
-    const folder = this.#storage?.folder
     const grpc = this.#grpc = new StoreGrpc({
       env: this.env, handlers, storeId: () => this.storeId, clusterId: () => this.clusterId,
       name: this.#options.name, log: this.#options.log, settings, address: this.address, coprocessor, tls: this.#tls,
-      folder,
+      folder, exports, external,
       diagnosed: { folder, adminHosts: settings.adminHosts, recentLog: this.#recentLog, logFile: () => this.config?.ownLogFile ?? '' },
     }, this.#keeper?.standardView)
     this.#closers.add(() => { grpc.close() })
@@ -265,6 +273,7 @@ export class StoreNode implements StorePageSource {
     metrics.add(this.#socketMetrics)
     metrics.add(() => assembly.metrics())
     metrics.add(() => coprocessor.metrics())
+    metrics.add(() => exports.metrics())
     metrics.addCoresQuota(this.#options.cores)
     const pages = this.pages = storePages(this, metrics, () => grpc.view('standard'))
     const status = await StatusServer.listen(settings.statusAddress, pages, undefined, [], this.#tls?.acceptor, settings.adminHosts)

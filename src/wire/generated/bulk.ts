@@ -3,6 +3,7 @@
 import * as flatbuffers from 'flatbuffers';
 
 import { RequestContext, ServerError } from './common.js';
+import { KeyError } from './txn.js';
 
 export class KvIngestRequest {
   bb: flatbuffers.ByteBuffer|null = null;
@@ -456,6 +457,860 @@ serialize():Uint8Array {
 
 static deserialize(buffer: Uint8Array):RawExportResponse {
   return RawExportResponse.getRootAsRawExportResponse(new flatbuffers.ByteBuffer(buffer))
+}
+}
+
+export class ExportBucket {
+  bb: flatbuffers.ByteBuffer|null = null;
+  bb_pos = 0;
+  __init(i:number, bb:flatbuffers.ByteBuffer):ExportBucket {
+  this.bb_pos = i;
+  this.bb = bb;
+  return this;
+}
+
+static getRootAsExportBucket(bb:flatbuffers.ByteBuffer, obj?:ExportBucket):ExportBucket {
+  return (obj || new ExportBucket()).__init(bb.readInt32(bb.position()) + bb.position(), bb);
+}
+
+static getSizePrefixedRootAsExportBucket(bb:flatbuffers.ByteBuffer, obj?:ExportBucket):ExportBucket {
+  bb.setPosition(bb.position() + flatbuffers.SIZE_PREFIX_LENGTH);
+  return (obj || new ExportBucket()).__init(bb.readInt32(bb.position()) + bb.position(), bb);
+}
+
+bucket():string|null
+bucket(optionalEncoding:flatbuffers.Encoding):string|Uint8Array|null
+bucket(optionalEncoding?:any):string|Uint8Array|null {
+  const offset = this.bb!.__offset(this.bb_pos, 4);
+  return offset ? this.bb!.__string(this.bb_pos + offset, optionalEncoding) : null;
+}
+
+prefix():string|null
+prefix(optionalEncoding:flatbuffers.Encoding):string|Uint8Array|null
+prefix(optionalEncoding?:any):string|Uint8Array|null {
+  const offset = this.bb!.__offset(this.bb_pos, 6);
+  return offset ? this.bb!.__string(this.bb_pos + offset, optionalEncoding) : null;
+}
+
+endpoint():string|null
+endpoint(optionalEncoding:flatbuffers.Encoding):string|Uint8Array|null
+endpoint(optionalEncoding?:any):string|Uint8Array|null {
+  const offset = this.bb!.__offset(this.bb_pos, 8);
+  return offset ? this.bb!.__string(this.bb_pos + offset, optionalEncoding) : null;
+}
+
+region():string|null
+region(optionalEncoding:flatbuffers.Encoding):string|Uint8Array|null
+region(optionalEncoding?:any):string|Uint8Array|null {
+  const offset = this.bb!.__offset(this.bb_pos, 10);
+  return offset ? this.bb!.__string(this.bb_pos + offset, optionalEncoding) : null;
+}
+
+accessKey():string|null
+accessKey(optionalEncoding:flatbuffers.Encoding):string|Uint8Array|null
+accessKey(optionalEncoding?:any):string|Uint8Array|null {
+  const offset = this.bb!.__offset(this.bb_pos, 12);
+  return offset ? this.bb!.__string(this.bb_pos + offset, optionalEncoding) : null;
+}
+
+secretAccessKey():string|null
+secretAccessKey(optionalEncoding:flatbuffers.Encoding):string|Uint8Array|null
+secretAccessKey(optionalEncoding?:any):string|Uint8Array|null {
+  const offset = this.bb!.__offset(this.bb_pos, 14);
+  return offset ? this.bb!.__string(this.bb_pos + offset, optionalEncoding) : null;
+}
+
+sessionToken():string|null
+sessionToken(optionalEncoding:flatbuffers.Encoding):string|Uint8Array|null
+sessionToken(optionalEncoding?:any):string|Uint8Array|null {
+  const offset = this.bb!.__offset(this.bb_pos, 16);
+  return offset ? this.bb!.__string(this.bb_pos + offset, optionalEncoding) : null;
+}
+
+static startExportBucket(builder:flatbuffers.Builder) {
+  builder.startObject(7);
+}
+
+static addBucket(builder:flatbuffers.Builder, bucketOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(0, bucketOffset, 0);
+}
+
+static addPrefix(builder:flatbuffers.Builder, prefixOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(1, prefixOffset, 0);
+}
+
+static addEndpoint(builder:flatbuffers.Builder, endpointOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(2, endpointOffset, 0);
+}
+
+static addRegion(builder:flatbuffers.Builder, regionOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(3, regionOffset, 0);
+}
+
+static addAccessKey(builder:flatbuffers.Builder, accessKeyOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(4, accessKeyOffset, 0);
+}
+
+static addSecretAccessKey(builder:flatbuffers.Builder, secretAccessKeyOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(5, secretAccessKeyOffset, 0);
+}
+
+static addSessionToken(builder:flatbuffers.Builder, sessionTokenOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(6, sessionTokenOffset, 0);
+}
+
+static endExportBucket(builder:flatbuffers.Builder):flatbuffers.Offset {
+  const offset = builder.endObject();
+  builder.requiredField(offset, 4) // bucket
+  builder.requiredField(offset, 6) // prefix
+  builder.requiredField(offset, 8) // endpoint
+  builder.requiredField(offset, 10) // region
+  builder.requiredField(offset, 12) // access_key
+  builder.requiredField(offset, 14) // secret_access_key
+  builder.requiredField(offset, 16) // session_token
+  return offset;
+}
+
+static createExportBucket(builder:flatbuffers.Builder, bucketOffset:flatbuffers.Offset, prefixOffset:flatbuffers.Offset, endpointOffset:flatbuffers.Offset, regionOffset:flatbuffers.Offset, accessKeyOffset:flatbuffers.Offset, secretAccessKeyOffset:flatbuffers.Offset, sessionTokenOffset:flatbuffers.Offset):flatbuffers.Offset {
+  ExportBucket.startExportBucket(builder);
+  ExportBucket.addBucket(builder, bucketOffset);
+  ExportBucket.addPrefix(builder, prefixOffset);
+  ExportBucket.addEndpoint(builder, endpointOffset);
+  ExportBucket.addRegion(builder, regionOffset);
+  ExportBucket.addAccessKey(builder, accessKeyOffset);
+  ExportBucket.addSecretAccessKey(builder, secretAccessKeyOffset);
+  ExportBucket.addSessionToken(builder, sessionTokenOffset);
+  return ExportBucket.endExportBucket(builder);
+}
+
+serialize():Uint8Array {
+  return this.bb!.bytes();
+}
+
+static deserialize(buffer: Uint8Array):ExportBucket {
+  return ExportBucket.getRootAsExportBucket(new flatbuffers.ByteBuffer(buffer))
+}
+}
+
+export class ExportTarget {
+  bb: flatbuffers.ByteBuffer|null = null;
+  bb_pos = 0;
+  __init(i:number, bb:flatbuffers.ByteBuffer):ExportTarget {
+  this.bb_pos = i;
+  this.bb = bb;
+  return this;
+}
+
+static getRootAsExportTarget(bb:flatbuffers.ByteBuffer, obj?:ExportTarget):ExportTarget {
+  return (obj || new ExportTarget()).__init(bb.readInt32(bb.position()) + bb.position(), bb);
+}
+
+static getSizePrefixedRootAsExportTarget(bb:flatbuffers.ByteBuffer, obj?:ExportTarget):ExportTarget {
+  bb.setPosition(bb.position() + flatbuffers.SIZE_PREFIX_LENGTH);
+  return (obj || new ExportTarget()).__init(bb.readInt32(bb.position()) + bb.position(), bb);
+}
+
+directory():string|null
+directory(optionalEncoding:flatbuffers.Encoding):string|Uint8Array|null
+directory(optionalEncoding?:any):string|Uint8Array|null {
+  const offset = this.bb!.__offset(this.bb_pos, 4);
+  return offset ? this.bb!.__string(this.bb_pos + offset, optionalEncoding) : null;
+}
+
+s3(obj?:ExportBucket):ExportBucket|null {
+  const offset = this.bb!.__offset(this.bb_pos, 6);
+  return offset ? (obj || new ExportBucket()).__init(this.bb!.__indirect(this.bb_pos + offset), this.bb!) : null;
+}
+
+folder():string|null
+folder(optionalEncoding:flatbuffers.Encoding):string|Uint8Array|null
+folder(optionalEncoding?:any):string|Uint8Array|null {
+  const offset = this.bb!.__offset(this.bb_pos, 8);
+  return offset ? this.bb!.__string(this.bb_pos + offset, optionalEncoding) : null;
+}
+
+tokenPath():string|null
+tokenPath(optionalEncoding:flatbuffers.Encoding):string|Uint8Array|null
+tokenPath(optionalEncoding?:any):string|Uint8Array|null {
+  const offset = this.bb!.__offset(this.bb_pos, 10);
+  return offset ? this.bb!.__string(this.bb_pos + offset, optionalEncoding) : null;
+}
+
+token():string|null
+token(optionalEncoding:flatbuffers.Encoding):string|Uint8Array|null
+token(optionalEncoding?:any):string|Uint8Array|null {
+  const offset = this.bb!.__offset(this.bb_pos, 12);
+  return offset ? this.bb!.__string(this.bb_pos + offset, optionalEncoding) : null;
+}
+
+static startExportTarget(builder:flatbuffers.Builder) {
+  builder.startObject(5);
+}
+
+static addDirectory(builder:flatbuffers.Builder, directoryOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(0, directoryOffset, 0);
+}
+
+static addS3(builder:flatbuffers.Builder, s3Offset:flatbuffers.Offset) {
+  builder.addFieldOffset(1, s3Offset, 0);
+}
+
+static addFolder(builder:flatbuffers.Builder, folderOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(2, folderOffset, 0);
+}
+
+static addTokenPath(builder:flatbuffers.Builder, tokenPathOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(3, tokenPathOffset, 0);
+}
+
+static addToken(builder:flatbuffers.Builder, tokenOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(4, tokenOffset, 0);
+}
+
+static endExportTarget(builder:flatbuffers.Builder):flatbuffers.Offset {
+  const offset = builder.endObject();
+  builder.requiredField(offset, 4) // directory
+  builder.requiredField(offset, 8) // folder
+  builder.requiredField(offset, 10) // token_path
+  builder.requiredField(offset, 12) // token
+  return offset;
+}
+
+serialize():Uint8Array {
+  return this.bb!.bytes();
+}
+
+static deserialize(buffer: Uint8Array):ExportTarget {
+  return ExportTarget.getRootAsExportTarget(new flatbuffers.ByteBuffer(buffer))
+}
+}
+
+export class ExportRange {
+  bb: flatbuffers.ByteBuffer|null = null;
+  bb_pos = 0;
+  __init(i:number, bb:flatbuffers.ByteBuffer):ExportRange {
+  this.bb_pos = i;
+  this.bb = bb;
+  return this;
+}
+
+static getRootAsExportRange(bb:flatbuffers.ByteBuffer, obj?:ExportRange):ExportRange {
+  return (obj || new ExportRange()).__init(bb.readInt32(bb.position()) + bb.position(), bb);
+}
+
+static getSizePrefixedRootAsExportRange(bb:flatbuffers.ByteBuffer, obj?:ExportRange):ExportRange {
+  bb.setPosition(bb.position() + flatbuffers.SIZE_PREFIX_LENGTH);
+  return (obj || new ExportRange()).__init(bb.readInt32(bb.position()) + bb.position(), bb);
+}
+
+context(obj?:RequestContext):RequestContext|null {
+  const offset = this.bb!.__offset(this.bb_pos, 4);
+  return offset ? (obj || new RequestContext()).__init(this.bb!.__indirect(this.bb_pos + offset), this.bb!) : null;
+}
+
+isRaw():boolean {
+  const offset = this.bb!.__offset(this.bb_pos, 6);
+  return offset ? !!this.bb!.readInt8(this.bb_pos + offset) : false;
+}
+
+start(index: number):number|null {
+  const offset = this.bb!.__offset(this.bb_pos, 8);
+  return offset ? this.bb!.readUint8(this.bb!.__vector(this.bb_pos + offset) + index) : 0;
+}
+
+startLength():number {
+  const offset = this.bb!.__offset(this.bb_pos, 8);
+  return offset ? this.bb!.__vector_len(this.bb_pos + offset) : 0;
+}
+
+startArray():Uint8Array|null {
+  const offset = this.bb!.__offset(this.bb_pos, 8);
+  return offset ? new Uint8Array(this.bb!.bytes().buffer, this.bb!.bytes().byteOffset + this.bb!.__vector(this.bb_pos + offset), this.bb!.__vector_len(this.bb_pos + offset)) : null;
+}
+
+end(index: number):number|null {
+  const offset = this.bb!.__offset(this.bb_pos, 10);
+  return offset ? this.bb!.readUint8(this.bb!.__vector(this.bb_pos + offset) + index) : 0;
+}
+
+endLength():number {
+  const offset = this.bb!.__offset(this.bb_pos, 10);
+  return offset ? this.bb!.__vector_len(this.bb_pos + offset) : 0;
+}
+
+endArray():Uint8Array|null {
+  const offset = this.bb!.__offset(this.bb_pos, 10);
+  return offset ? new Uint8Array(this.bb!.bytes().buffer, this.bb!.bytes().byteOffset + this.bb!.__vector(this.bb_pos + offset), this.bb!.__vector_len(this.bb_pos + offset)) : null;
+}
+
+ts():bigint {
+  const offset = this.bb!.__offset(this.bb_pos, 12);
+  return offset ? this.bb!.readUint64(this.bb_pos + offset) : BigInt('0');
+}
+
+sinceTs():bigint {
+  const offset = this.bb!.__offset(this.bb_pos, 14);
+  return offset ? this.bb!.readUint64(this.bb_pos + offset) : BigInt('0');
+}
+
+resolvedLocks(index: number):number|null {
+  const offset = this.bb!.__offset(this.bb_pos, 16);
+  return offset ? this.bb!.readUint8(this.bb!.__vector(this.bb_pos + offset) + index) : 0;
+}
+
+resolvedLocksLength():number {
+  const offset = this.bb!.__offset(this.bb_pos, 16);
+  return offset ? this.bb!.__vector_len(this.bb_pos + offset) : 0;
+}
+
+resolvedLocksArray():Uint8Array|null {
+  const offset = this.bb!.__offset(this.bb_pos, 16);
+  return offset ? new Uint8Array(this.bb!.bytes().buffer, this.bb!.bytes().byteOffset + this.bb!.__vector(this.bb_pos + offset), this.bb!.__vector_len(this.bb_pos + offset)) : null;
+}
+
+fileBytes():number {
+  const offset = this.bb!.__offset(this.bb_pos, 18);
+  return offset ? this.bb!.readUint32(this.bb_pos + offset) : 0;
+}
+
+static startExportRange(builder:flatbuffers.Builder) {
+  builder.startObject(8);
+}
+
+static addContext(builder:flatbuffers.Builder, contextOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(0, contextOffset, 0);
+}
+
+static addIsRaw(builder:flatbuffers.Builder, isRaw:boolean) {
+  builder.addFieldInt8(1, +isRaw, +false);
+}
+
+static addStart(builder:flatbuffers.Builder, startOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(2, startOffset, 0);
+}
+
+static createStartVector(builder:flatbuffers.Builder, data:number[]|Uint8Array):flatbuffers.Offset {
+  builder.startVector(1, data.length, 1);
+  for (let i = data.length - 1; i >= 0; i--) {
+    builder.addInt8(data[i]!);
+  }
+  return builder.endVector();
+}
+
+static startStartVector(builder:flatbuffers.Builder, numElems:number) {
+  builder.startVector(1, numElems, 1);
+}
+
+static addEnd(builder:flatbuffers.Builder, endOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(3, endOffset, 0);
+}
+
+static createEndVector(builder:flatbuffers.Builder, data:number[]|Uint8Array):flatbuffers.Offset {
+  builder.startVector(1, data.length, 1);
+  for (let i = data.length - 1; i >= 0; i--) {
+    builder.addInt8(data[i]!);
+  }
+  return builder.endVector();
+}
+
+static startEndVector(builder:flatbuffers.Builder, numElems:number) {
+  builder.startVector(1, numElems, 1);
+}
+
+static addTs(builder:flatbuffers.Builder, ts:bigint) {
+  builder.addFieldInt64(4, ts, BigInt('0'));
+}
+
+static addSinceTs(builder:flatbuffers.Builder, sinceTs:bigint) {
+  builder.addFieldInt64(5, sinceTs, BigInt('0'));
+}
+
+static addResolvedLocks(builder:flatbuffers.Builder, resolvedLocksOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(6, resolvedLocksOffset, 0);
+}
+
+static createResolvedLocksVector(builder:flatbuffers.Builder, data:number[]|Uint8Array):flatbuffers.Offset {
+  builder.startVector(1, data.length, 1);
+  for (let i = data.length - 1; i >= 0; i--) {
+    builder.addInt8(data[i]!);
+  }
+  return builder.endVector();
+}
+
+static startResolvedLocksVector(builder:flatbuffers.Builder, numElems:number) {
+  builder.startVector(1, numElems, 1);
+}
+
+static addFileBytes(builder:flatbuffers.Builder, fileBytes:number) {
+  builder.addFieldInt32(7, fileBytes, 0);
+}
+
+static endExportRange(builder:flatbuffers.Builder):flatbuffers.Offset {
+  const offset = builder.endObject();
+  builder.requiredField(offset, 4) // context
+  builder.requiredField(offset, 16) // resolved_locks
+  return offset;
+}
+
+static createExportRange(builder:flatbuffers.Builder, contextOffset:flatbuffers.Offset, isRaw:boolean, startOffset:flatbuffers.Offset, endOffset:flatbuffers.Offset, ts:bigint, sinceTs:bigint, resolvedLocksOffset:flatbuffers.Offset, fileBytes:number):flatbuffers.Offset {
+  ExportRange.startExportRange(builder);
+  ExportRange.addContext(builder, contextOffset);
+  ExportRange.addIsRaw(builder, isRaw);
+  ExportRange.addStart(builder, startOffset);
+  ExportRange.addEnd(builder, endOffset);
+  ExportRange.addTs(builder, ts);
+  ExportRange.addSinceTs(builder, sinceTs);
+  ExportRange.addResolvedLocks(builder, resolvedLocksOffset);
+  ExportRange.addFileBytes(builder, fileBytes);
+  return ExportRange.endExportRange(builder);
+}
+
+serialize():Uint8Array {
+  return this.bb!.bytes();
+}
+
+static deserialize(buffer: Uint8Array):ExportRange {
+  return ExportRange.getRootAsExportRange(new flatbuffers.ByteBuffer(buffer))
+}
+}
+
+export class ExportRequest {
+  bb: flatbuffers.ByteBuffer|null = null;
+  bb_pos = 0;
+  __init(i:number, bb:flatbuffers.ByteBuffer):ExportRequest {
+  this.bb_pos = i;
+  this.bb = bb;
+  return this;
+}
+
+static getRootAsExportRequest(bb:flatbuffers.ByteBuffer, obj?:ExportRequest):ExportRequest {
+  return (obj || new ExportRequest()).__init(bb.readInt32(bb.position()) + bb.position(), bb);
+}
+
+static getSizePrefixedRootAsExportRequest(bb:flatbuffers.ByteBuffer, obj?:ExportRequest):ExportRequest {
+  bb.setPosition(bb.position() + flatbuffers.SIZE_PREFIX_LENGTH);
+  return (obj || new ExportRequest()).__init(bb.readInt32(bb.position()) + bb.position(), bb);
+}
+
+target(obj?:ExportTarget):ExportTarget|null {
+  const offset = this.bb!.__offset(this.bb_pos, 4);
+  return offset ? (obj || new ExportTarget()).__init(this.bb!.__indirect(this.bb_pos + offset), this.bb!) : null;
+}
+
+range(obj?:ExportRange):ExportRange|null {
+  const offset = this.bb!.__offset(this.bb_pos, 6);
+  return offset ? (obj || new ExportRange()).__init(this.bb!.__indirect(this.bb_pos + offset), this.bb!) : null;
+}
+
+static startExportRequest(builder:flatbuffers.Builder) {
+  builder.startObject(2);
+}
+
+static addTarget(builder:flatbuffers.Builder, targetOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(0, targetOffset, 0);
+}
+
+static addRange(builder:flatbuffers.Builder, rangeOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(1, rangeOffset, 0);
+}
+
+static endExportRequest(builder:flatbuffers.Builder):flatbuffers.Offset {
+  const offset = builder.endObject();
+  return offset;
+}
+
+serialize():Uint8Array {
+  return this.bb!.bytes();
+}
+
+static deserialize(buffer: Uint8Array):ExportRequest {
+  return ExportRequest.getRootAsExportRequest(new flatbuffers.ByteBuffer(buffer))
+}
+}
+
+export class ExportedFile {
+  bb: flatbuffers.ByteBuffer|null = null;
+  bb_pos = 0;
+  __init(i:number, bb:flatbuffers.ByteBuffer):ExportedFile {
+  this.bb_pos = i;
+  this.bb = bb;
+  return this;
+}
+
+static getRootAsExportedFile(bb:flatbuffers.ByteBuffer, obj?:ExportedFile):ExportedFile {
+  return (obj || new ExportedFile()).__init(bb.readInt32(bb.position()) + bb.position(), bb);
+}
+
+static getSizePrefixedRootAsExportedFile(bb:flatbuffers.ByteBuffer, obj?:ExportedFile):ExportedFile {
+  bb.setPosition(bb.position() + flatbuffers.SIZE_PREFIX_LENGTH);
+  return (obj || new ExportedFile()).__init(bb.readInt32(bb.position()) + bb.position(), bb);
+}
+
+part():string|null
+part(optionalEncoding:flatbuffers.Encoding):string|Uint8Array|null
+part(optionalEncoding?:any):string|Uint8Array|null {
+  const offset = this.bb!.__offset(this.bb_pos, 4);
+  return offset ? this.bb!.__string(this.bb_pos + offset, optionalEncoding) : null;
+}
+
+sha256(index: number):number|null {
+  const offset = this.bb!.__offset(this.bb_pos, 6);
+  return offset ? this.bb!.readUint8(this.bb!.__vector(this.bb_pos + offset) + index) : 0;
+}
+
+sha256Length():number {
+  const offset = this.bb!.__offset(this.bb_pos, 6);
+  return offset ? this.bb!.__vector_len(this.bb_pos + offset) : 0;
+}
+
+sha256Array():Uint8Array|null {
+  const offset = this.bb!.__offset(this.bb_pos, 6);
+  return offset ? new Uint8Array(this.bb!.bytes().buffer, this.bb!.bytes().byteOffset + this.bb!.__vector(this.bb_pos + offset), this.bb!.__vector_len(this.bb_pos + offset)) : null;
+}
+
+storedBytes():number {
+  const offset = this.bb!.__offset(this.bb_pos, 8);
+  return offset ? this.bb!.readUint32(this.bb_pos + offset) : 0;
+}
+
+rows():number {
+  const offset = this.bb!.__offset(this.bb_pos, 10);
+  return offset ? this.bb!.readUint32(this.bb_pos + offset) : 0;
+}
+
+rowBytes():number {
+  const offset = this.bb!.__offset(this.bb_pos, 12);
+  return offset ? this.bb!.readUint32(this.bb_pos + offset) : 0;
+}
+
+firstKey(index: number):number|null {
+  const offset = this.bb!.__offset(this.bb_pos, 14);
+  return offset ? this.bb!.readUint8(this.bb!.__vector(this.bb_pos + offset) + index) : 0;
+}
+
+firstKeyLength():number {
+  const offset = this.bb!.__offset(this.bb_pos, 14);
+  return offset ? this.bb!.__vector_len(this.bb_pos + offset) : 0;
+}
+
+firstKeyArray():Uint8Array|null {
+  const offset = this.bb!.__offset(this.bb_pos, 14);
+  return offset ? new Uint8Array(this.bb!.bytes().buffer, this.bb!.bytes().byteOffset + this.bb!.__vector(this.bb_pos + offset), this.bb!.__vector_len(this.bb_pos + offset)) : null;
+}
+
+static startExportedFile(builder:flatbuffers.Builder) {
+  builder.startObject(6);
+}
+
+static addPart(builder:flatbuffers.Builder, partOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(0, partOffset, 0);
+}
+
+static addSha256(builder:flatbuffers.Builder, sha256Offset:flatbuffers.Offset) {
+  builder.addFieldOffset(1, sha256Offset, 0);
+}
+
+static createSha256Vector(builder:flatbuffers.Builder, data:number[]|Uint8Array):flatbuffers.Offset {
+  builder.startVector(1, data.length, 1);
+  for (let i = data.length - 1; i >= 0; i--) {
+    builder.addInt8(data[i]!);
+  }
+  return builder.endVector();
+}
+
+static startSha256Vector(builder:flatbuffers.Builder, numElems:number) {
+  builder.startVector(1, numElems, 1);
+}
+
+static addStoredBytes(builder:flatbuffers.Builder, storedBytes:number) {
+  builder.addFieldInt32(2, storedBytes, 0);
+}
+
+static addRows(builder:flatbuffers.Builder, rows:number) {
+  builder.addFieldInt32(3, rows, 0);
+}
+
+static addRowBytes(builder:flatbuffers.Builder, rowBytes:number) {
+  builder.addFieldInt32(4, rowBytes, 0);
+}
+
+static addFirstKey(builder:flatbuffers.Builder, firstKeyOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(5, firstKeyOffset, 0);
+}
+
+static createFirstKeyVector(builder:flatbuffers.Builder, data:number[]|Uint8Array):flatbuffers.Offset {
+  builder.startVector(1, data.length, 1);
+  for (let i = data.length - 1; i >= 0; i--) {
+    builder.addInt8(data[i]!);
+  }
+  return builder.endVector();
+}
+
+static startFirstKeyVector(builder:flatbuffers.Builder, numElems:number) {
+  builder.startVector(1, numElems, 1);
+}
+
+static endExportedFile(builder:flatbuffers.Builder):flatbuffers.Offset {
+  const offset = builder.endObject();
+  builder.requiredField(offset, 4) // part
+  return offset;
+}
+
+static createExportedFile(builder:flatbuffers.Builder, partOffset:flatbuffers.Offset, sha256Offset:flatbuffers.Offset, storedBytes:number, rows:number, rowBytes:number, firstKeyOffset:flatbuffers.Offset):flatbuffers.Offset {
+  ExportedFile.startExportedFile(builder);
+  ExportedFile.addPart(builder, partOffset);
+  ExportedFile.addSha256(builder, sha256Offset);
+  ExportedFile.addStoredBytes(builder, storedBytes);
+  ExportedFile.addRows(builder, rows);
+  ExportedFile.addRowBytes(builder, rowBytes);
+  ExportedFile.addFirstKey(builder, firstKeyOffset);
+  return ExportedFile.endExportedFile(builder);
+}
+
+serialize():Uint8Array {
+  return this.bb!.bytes();
+}
+
+static deserialize(buffer: Uint8Array):ExportedFile {
+  return ExportedFile.getRootAsExportedFile(new flatbuffers.ByteBuffer(buffer))
+}
+}
+
+export class KeyDigest {
+  bb: flatbuffers.ByteBuffer|null = null;
+  bb_pos = 0;
+  __init(i:number, bb:flatbuffers.ByteBuffer):KeyDigest {
+  this.bb_pos = i;
+  this.bb = bb;
+  return this;
+}
+
+static getRootAsKeyDigest(bb:flatbuffers.ByteBuffer, obj?:KeyDigest):KeyDigest {
+  return (obj || new KeyDigest()).__init(bb.readInt32(bb.position()) + bb.position(), bb);
+}
+
+static getSizePrefixedRootAsKeyDigest(bb:flatbuffers.ByteBuffer, obj?:KeyDigest):KeyDigest {
+  bb.setPosition(bb.position() + flatbuffers.SIZE_PREFIX_LENGTH);
+  return (obj || new KeyDigest()).__init(bb.readInt32(bb.position()) + bb.position(), bb);
+}
+
+keys():bigint {
+  const offset = this.bb!.__offset(this.bb_pos, 4);
+  return offset ? this.bb!.readUint64(this.bb_pos + offset) : BigInt('0');
+}
+
+sum():number {
+  const offset = this.bb!.__offset(this.bb_pos, 6);
+  return offset ? this.bb!.readUint32(this.bb_pos + offset) : 0;
+}
+
+static startKeyDigest(builder:flatbuffers.Builder) {
+  builder.startObject(2);
+}
+
+static addKeys(builder:flatbuffers.Builder, keys:bigint) {
+  builder.addFieldInt64(0, keys, BigInt('0'));
+}
+
+static addSum(builder:flatbuffers.Builder, sum:number) {
+  builder.addFieldInt32(1, sum, 0);
+}
+
+static endKeyDigest(builder:flatbuffers.Builder):flatbuffers.Offset {
+  const offset = builder.endObject();
+  return offset;
+}
+
+static createKeyDigest(builder:flatbuffers.Builder, keys:bigint, sum:number):flatbuffers.Offset {
+  KeyDigest.startKeyDigest(builder);
+  KeyDigest.addKeys(builder, keys);
+  KeyDigest.addSum(builder, sum);
+  return KeyDigest.endKeyDigest(builder);
+}
+
+serialize():Uint8Array {
+  return this.bb!.bytes();
+}
+
+static deserialize(buffer: Uint8Array):KeyDigest {
+  return KeyDigest.getRootAsKeyDigest(new flatbuffers.ByteBuffer(buffer))
+}
+}
+
+export class ExportResponse {
+  bb: flatbuffers.ByteBuffer|null = null;
+  bb_pos = 0;
+  __init(i:number, bb:flatbuffers.ByteBuffer):ExportResponse {
+  this.bb_pos = i;
+  this.bb = bb;
+  return this;
+}
+
+static getRootAsExportResponse(bb:flatbuffers.ByteBuffer, obj?:ExportResponse):ExportResponse {
+  return (obj || new ExportResponse()).__init(bb.readInt32(bb.position()) + bb.position(), bb);
+}
+
+static getSizePrefixedRootAsExportResponse(bb:flatbuffers.ByteBuffer, obj?:ExportResponse):ExportResponse {
+  bb.setPosition(bb.position() + flatbuffers.SIZE_PREFIX_LENGTH);
+  return (obj || new ExportResponse()).__init(bb.readInt32(bb.position()) + bb.position(), bb);
+}
+
+error(obj?:ServerError):ServerError|null {
+  const offset = this.bb!.__offset(this.bb_pos, 4);
+  return offset ? (obj || new ServerError()).__init(this.bb!.__indirect(this.bb_pos + offset), this.bb!) : null;
+}
+
+errors(index: number, obj?:KeyError):KeyError|null {
+  const offset = this.bb!.__offset(this.bb_pos, 6);
+  return offset ? (obj || new KeyError()).__init(this.bb!.__indirect(this.bb!.__vector(this.bb_pos + offset) + index * 4), this.bb!) : null;
+}
+
+errorsLength():number {
+  const offset = this.bb!.__offset(this.bb_pos, 6);
+  return offset ? this.bb!.__vector_len(this.bb_pos + offset) : 0;
+}
+
+files(index: number, obj?:ExportedFile):ExportedFile|null {
+  const offset = this.bb!.__offset(this.bb_pos, 8);
+  return offset ? (obj || new ExportedFile()).__init(this.bb!.__indirect(this.bb!.__vector(this.bb_pos + offset) + index * 4), this.bb!) : null;
+}
+
+filesLength():number {
+  const offset = this.bb!.__offset(this.bb_pos, 8);
+  return offset ? this.bb!.__vector_len(this.bb_pos + offset) : 0;
+}
+
+digests(index: number, obj?:KeyDigest):KeyDigest|null {
+  const offset = this.bb!.__offset(this.bb_pos, 10);
+  return offset ? (obj || new KeyDigest()).__init(this.bb!.__indirect(this.bb!.__vector(this.bb_pos + offset) + index * 4), this.bb!) : null;
+}
+
+digestsLength():number {
+  const offset = this.bb!.__offset(this.bb_pos, 10);
+  return offset ? this.bb!.__vector_len(this.bb_pos + offset) : 0;
+}
+
+resume(index: number):number|null {
+  const offset = this.bb!.__offset(this.bb_pos, 12);
+  return offset ? this.bb!.readUint8(this.bb!.__vector(this.bb_pos + offset) + index) : 0;
+}
+
+resumeLength():number {
+  const offset = this.bb!.__offset(this.bb_pos, 12);
+  return offset ? this.bb!.__vector_len(this.bb_pos + offset) : 0;
+}
+
+resumeArray():Uint8Array|null {
+  const offset = this.bb!.__offset(this.bb_pos, 12);
+  return offset ? new Uint8Array(this.bb!.bytes().buffer, this.bb!.bytes().byteOffset + this.bb!.__vector(this.bb_pos + offset), this.bb!.__vector_len(this.bb_pos + offset)) : null;
+}
+
+failure():string|null
+failure(optionalEncoding:flatbuffers.Encoding):string|Uint8Array|null
+failure(optionalEncoding?:any):string|Uint8Array|null {
+  const offset = this.bb!.__offset(this.bb_pos, 14);
+  return offset ? this.bb!.__string(this.bb_pos + offset, optionalEncoding) : null;
+}
+
+static startExportResponse(builder:flatbuffers.Builder) {
+  builder.startObject(6);
+}
+
+static addError(builder:flatbuffers.Builder, errorOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(0, errorOffset, 0);
+}
+
+static addErrors(builder:flatbuffers.Builder, errorsOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(1, errorsOffset, 0);
+}
+
+static createErrorsVector(builder:flatbuffers.Builder, data:flatbuffers.Offset[]):flatbuffers.Offset {
+  builder.startVector(4, data.length, 4);
+  for (let i = data.length - 1; i >= 0; i--) {
+    builder.addOffset(data[i]!);
+  }
+  return builder.endVector();
+}
+
+static startErrorsVector(builder:flatbuffers.Builder, numElems:number) {
+  builder.startVector(4, numElems, 4);
+}
+
+static addFiles(builder:flatbuffers.Builder, filesOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(2, filesOffset, 0);
+}
+
+static createFilesVector(builder:flatbuffers.Builder, data:flatbuffers.Offset[]):flatbuffers.Offset {
+  builder.startVector(4, data.length, 4);
+  for (let i = data.length - 1; i >= 0; i--) {
+    builder.addOffset(data[i]!);
+  }
+  return builder.endVector();
+}
+
+static startFilesVector(builder:flatbuffers.Builder, numElems:number) {
+  builder.startVector(4, numElems, 4);
+}
+
+static addDigests(builder:flatbuffers.Builder, digestsOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(3, digestsOffset, 0);
+}
+
+static createDigestsVector(builder:flatbuffers.Builder, data:flatbuffers.Offset[]):flatbuffers.Offset {
+  builder.startVector(4, data.length, 4);
+  for (let i = data.length - 1; i >= 0; i--) {
+    builder.addOffset(data[i]!);
+  }
+  return builder.endVector();
+}
+
+static startDigestsVector(builder:flatbuffers.Builder, numElems:number) {
+  builder.startVector(4, numElems, 4);
+}
+
+static addResume(builder:flatbuffers.Builder, resumeOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(4, resumeOffset, 0);
+}
+
+static createResumeVector(builder:flatbuffers.Builder, data:number[]|Uint8Array):flatbuffers.Offset {
+  builder.startVector(1, data.length, 1);
+  for (let i = data.length - 1; i >= 0; i--) {
+    builder.addInt8(data[i]!);
+  }
+  return builder.endVector();
+}
+
+static startResumeVector(builder:flatbuffers.Builder, numElems:number) {
+  builder.startVector(1, numElems, 1);
+}
+
+static addFailure(builder:flatbuffers.Builder, failureOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(5, failureOffset, 0);
+}
+
+static endExportResponse(builder:flatbuffers.Builder):flatbuffers.Offset {
+  const offset = builder.endObject();
+  builder.requiredField(offset, 14) // failure
+  return offset;
+}
+
+static createExportResponse(builder:flatbuffers.Builder, errorOffset:flatbuffers.Offset, errorsOffset:flatbuffers.Offset, filesOffset:flatbuffers.Offset, digestsOffset:flatbuffers.Offset, resumeOffset:flatbuffers.Offset, failureOffset:flatbuffers.Offset):flatbuffers.Offset {
+  ExportResponse.startExportResponse(builder);
+  ExportResponse.addError(builder, errorOffset);
+  ExportResponse.addErrors(builder, errorsOffset);
+  ExportResponse.addFiles(builder, filesOffset);
+  ExportResponse.addDigests(builder, digestsOffset);
+  ExportResponse.addResume(builder, resumeOffset);
+  ExportResponse.addFailure(builder, failureOffset);
+  return ExportResponse.endExportResponse(builder);
+}
+
+serialize():Uint8Array {
+  return this.bb!.bytes();
+}
+
+static deserialize(buffer: Uint8Array):ExportResponse {
+  return ExportResponse.getRootAsExportResponse(new flatbuffers.ByteBuffer(buffer))
 }
 }
 

@@ -113,6 +113,167 @@ export function readRawExportResponse(r: BodyReader, t: number): Responses['RawE
   }
 }
 
+export function writeExportBucket(w: FrameWriter, v: NonNullable<NonNullable<Requests['Export']['target']>['s3']>): number {
+  const t = w.table(layouts.exportBucketLayout)
+  w.string(t + 4, v.bucket)
+  w.string(t + 8, v.prefix)
+  w.string(t + 12, v.endpoint)
+  w.string(t + 16, v.region)
+  w.string(t + 20, v.accessKey)
+  w.string(t + 24, v.secretAccessKey)
+  w.string(t + 28, v.sessionToken)
+  return t
+}
+
+export function readExportBucket(r: BodyReader, t: number): NonNullable<NonNullable<Requests['Export']['target']>['s3']> {
+  const vt = r.vtable(t)
+  return {
+    bucket: r.string(t, vt, 4),
+    prefix: r.string(t, vt, 6),
+    endpoint: r.string(t, vt, 8),
+    region: r.string(t, vt, 10),
+    accessKey: r.string(t, vt, 12),
+    secretAccessKey: r.string(t, vt, 14),
+    sessionToken: r.string(t, vt, 16),
+  }
+}
+
+export function writeExportTarget(w: FrameWriter, v: NonNullable<Requests['Export']['target']>): number {
+  const t = w.table(layouts.exportTargetLayout)
+  w.string(t + 4, v.directory)
+  if (v.s3 === undefined) w.absent(t, 6)
+  else w.link(t + 8, writeExportBucket(w, v.s3))
+  w.string(t + 12, v.folder)
+  w.string(t + 16, v.tokenPath)
+  w.string(t + 20, v.token)
+  return t
+}
+
+export function readExportTarget(r: BodyReader, t: number): NonNullable<Requests['Export']['target']> {
+  const vt = r.vtable(t)
+  return {
+    directory: r.string(t, vt, 4),
+    s3: r.tableOrNone(t, vt, 6, readExportBucket),
+    folder: r.string(t, vt, 8),
+    tokenPath: r.string(t, vt, 10),
+    token: r.string(t, vt, 12),
+  }
+}
+
+export function writeExportRange(w: FrameWriter, v: NonNullable<Requests['Export']['range']>): number {
+  const t = w.table(layouts.exportRangeLayout)
+  w.link(t + 20, writeRequestContext(w, v.context))
+  w.setU8(t + 40, v.isRaw ? 1 : 0)
+  w.bytes(t + 24, v.start)
+  w.bytes(t + 28, v.end)
+  w.setBig(t + 4, v.ts)
+  w.setBig(t + 12, v.sinceTs)
+  txnBlocks.writeTimestamps(w, t + 32, v.resolvedLocks)
+  w.setU32(t + 36, v.fileBytes)
+  return t
+}
+
+export function readExportRange(r: BodyReader, t: number): NonNullable<Requests['Export']['range']> {
+  const vt = r.vtable(t)
+  return {
+    context: readRequestContext(r, r.target(t, vt, 4)),
+    isRaw: r.fieldU8(t, vt, 6) !== 0,
+    start: r.bytes(t, vt, 8),
+    end: r.bytes(t, vt, 10),
+    ts: r.fieldBig(t, vt, 12) as never,
+    sinceTs: r.fieldBig(t, vt, 14) as never,
+    resolvedLocks: txnBlocks.readTimestamps(r, r.target(t, vt, 16))!,
+    fileBytes: r.fieldU32(t, vt, 18),
+  }
+}
+
+export function writeExportRequest(w: FrameWriter, v: Requests['Export']): number {
+  const t = w.table(layouts.exportRequestLayout)
+  if (v.target === undefined) w.absent(t, 4)
+  else w.link(t + 4, writeExportTarget(w, v.target))
+  if (v.range === undefined) w.absent(t, 6)
+  else w.link(t + 8, writeExportRange(w, v.range))
+  return t
+}
+
+export function readExportRequest(r: BodyReader, t: number): Requests['Export'] {
+  const vt = r.vtable(t)
+  return {
+    target: r.tableOrNone(t, vt, 4, readExportTarget),
+    range: r.tableOrNone(t, vt, 6, readExportRange),
+  }
+}
+
+export function writeExportedFile(w: FrameWriter, v: Responses['Export']['files'][number]): number {
+  const t = w.table(layouts.exportedFileLayout)
+  w.string(t + 4, v.part)
+  w.bytes(t + 8, v.sha256)
+  w.setU32(t + 12, v.storedBytes)
+  w.setU32(t + 16, v.rows)
+  w.setU32(t + 20, v.rowBytes)
+  w.bytes(t + 24, v.firstKey)
+  return t
+}
+
+export function readExportedFile(r: BodyReader, t: number): Responses['Export']['files'][number] {
+  const vt = r.vtable(t)
+  return {
+    part: r.string(t, vt, 4),
+    sha256: r.bytes(t, vt, 6),
+    storedBytes: r.fieldU32(t, vt, 8),
+    rows: r.fieldU32(t, vt, 10),
+    rowBytes: r.fieldU32(t, vt, 12),
+    firstKey: r.bytes(t, vt, 14),
+  }
+}
+
+export function writeKeyDigest(w: FrameWriter, v: Responses['Export']['digests'][number]): number {
+  const t = w.table(layouts.keyDigestLayout)
+  w.setU64(t + 4, v.keys)
+  w.setU32(t + 12, v.sum)
+  return t
+}
+
+export function readKeyDigest(r: BodyReader, t: number): Responses['Export']['digests'][number] {
+  const vt = r.vtable(t)
+  return {
+    keys: r.fieldU64(t, vt, 4) as never,
+    sum: r.fieldU32(t, vt, 6),
+  }
+}
+
+export function writeExportResponse(w: FrameWriter, v: Responses['Export']): number {
+  const t = w.table(layouts.exportResponseLayout)
+  w.absent(t, 4)
+  {
+    const list = w.offsetVector(t + 8, v.errors.length)
+    for (let i = 0; i < v.errors.length; i++) w.link(list + i * 4, writeKeyError(w, v.errors[i]!))
+  }
+  {
+    const list = w.offsetVector(t + 12, v.files.length)
+    for (let i = 0; i < v.files.length; i++) w.link(list + i * 4, writeExportedFile(w, v.files[i]!))
+  }
+  {
+    const list = w.offsetVector(t + 16, v.digests.length)
+    for (let i = 0; i < v.digests.length; i++) w.link(list + i * 4, writeKeyDigest(w, v.digests[i]!))
+  }
+  if (v.resume === undefined) w.absent(t, 12)
+  else w.bytes(t + 20, v.resume)
+  w.string(t + 24, v.failure)
+  return t
+}
+
+export function readExportResponse(r: BodyReader, t: number): Responses['Export'] {
+  const vt = r.vtable(t)
+  return {
+    errors: r.tables(t, vt, 6, readKeyError),
+    files: r.tables(t, vt, 8, readExportedFile),
+    digests: r.tables(t, vt, 10, readKeyDigest),
+    resume: r.bytesOrNone(t, vt, 12),
+    failure: r.string(t, vt, 14),
+  }
+}
+
 export function writePdExportRequest(w: FrameWriter, v: Requests['PdExport']): number {
   const t = w.table(layouts.pdExportRequestLayout)
   w.bytes(t + 4, v.after)
@@ -4744,6 +4905,12 @@ export const rpcCodecs: { readonly [N in RpcName]: RpcCodec<N> } = {
     requestLayout: layouts.pdIngestRequestLayout, responseLayout: layouts.emptyResponseLayout,
     writeRequest: writePdIngestRequest, readRequest: readPdIngestRequest,
     writeResponse: writeEmptyResponse, readResponse: readEmptyResponse,
+  },
+  Export: {
+    name: 'Export', kind: 56,
+    requestLayout: layouts.exportRequestLayout, responseLayout: layouts.exportResponseLayout,
+    writeRequest: writeExportRequest, readRequest: readExportRequest,
+    writeResponse: writeExportResponse, readResponse: readExportResponse,
   },
   PollOperators: {
     name: 'PollOperators', kind: 57,

@@ -22,7 +22,6 @@ async function checkOtherTools(sql: Sql, folder: string): Promise<void> {
   await sleep(3_000)
   const now = await scalar(sql, 'select now(3) - interval 1 second')
   await assert.rejects(sql.query({ sql: `flashback cluster to timestamp '${now}'`, timeout: 30_000 }), /does not support FLASHBACK/)
-  await assert.rejects(sql.query({ sql: 'backup table imported to "noop://"', timeout: 30_000 }), /does not support BR/)
   await sql.query('insert into imported values (5, 6); admin check table imported')
 }
 

@@ -1,0 +1,103 @@
+/** Builds and reads backup files in the addon (native/export). docs/design/export.md describes them. */
+import type { Ts } from '../common/ids.js'
+import type { EngineRange } from '../common/key-codec.js'
+import { tsBytes, writeTs } from '../common/ts-codec.js'
+import type { SharedSnapshot } from './api.js'
+import { addon, storageError } from './native.js'
+
+/** In the order of the addon's enumerations. */
+const layouts = ['txn', 'txnV1', 'raw', 'rawV1', 'rawV1Ttl', 'rawV1AsV2'] as const
+const compressions = ['zstd', 'lz4', 'snappy'] as const
+
+/** `txn` and `raw` keep the stored keys, as TiKV's API V2 does. The others translate those of the V1 view. */
+export type FileLayout = (typeof layouts)[number]
+export type FileCompression = (typeof compressions)[number]
+
+export interface FileFormat {
+  readonly layout: FileLayout
+  readonly compression: FileCompression
+  /** 0: the algorithm's default. */
+  readonly level: number
+  /** For `karst backup`: a set has one keyspace, deletes in a file of their own, and key digests instead of CRC-64. */
+  readonly isNative: boolean
+}
+
+export interface FileSetSpec extends FileFormat {
+  readonly ts: Ts
+  /** Only changes after this timestamp are exported, deletes included. 0: all rows are. */
+  readonly sinceTs: Ts
+  /** Raw rows that have expired by then are left out. */
+  readonly nowMs: number
+  /** The set is full when its keys and values have this size. */
+  readonly bytesMax: number
+}
+
+export interface BuiltFile {
+  /** `deletes` is a file of CF write. */
+  readonly part: 'default' | 'write' | 'deletes'
+  readonly bytes: Uint8Array
+  /** These three count a row in the file that holds its value, as TiKV does. */
+  readonly rows: number
+  readonly rowBytes: number
+  readonly crc64Xor: bigint
+  /** The stored key of the set's first delete in `deletes`, and otherwise of its first put. */
+  readonly firstKey: Uint8Array
+}
+
+export interface BuiltSet {
+  /** None of them is empty. */
+  readonly files: readonly BuiltFile[]
+  /** Of the transactional keys that exist at `ts` and at `sinceTs` (backup/key-digest.ts). */
+  readonly digests: readonly { readonly keys: number; readonly sum: number }[]
+}
+
+export interface Step {
+  readonly bytesRead: number
+  /** Where the step stopped. undefined: at the end of the range. */
+  readonly resume: Uint8Array | undefined
+  /** Set if this was the last step. */
+  readonly built: BuiltSet | undefined
+}
+
+const numberAt = (bytes: Buffer, index: number): number => Number(bytes.readBigUInt64LE(8 * index))
+
+async function called(call: () => Promise<Buffer[]>): Promise<Buffer[]> {
+  try {
+    return await call()
+  } catch (error) {
+    throw storageError(error)
+  }
+}
+
+/** One set of files. It reads committed versions only, so the caller has to check for locks. */
+export class FileSetBuilder {
+  readonly #handle: object
+
+  constructor({ layout, compression, level, isNative, ts, sinceTs, nowMs, bytesMax }: FileSetSpec) {
+    const timestamps = new Uint8Array(2 * tsBytes)
+    writeTs(timestamps, writeTs(timestamps, 0, ts), sinceTs)
+    this.#handle = addon.exportOpen(
+      layouts.indexOf(layout), compressions.indexOf(compression), level, Number(isNative), timestamps, Math.floor(nowMs / 1_000), bytesMax)
+  }
+
+  /** Reads about `stepBytes` on another thread. One step may run at a time. @throws StorageError */
+  async step({ path, id }: SharedSnapshot, { start, end }: EngineRange, stepBytes: number, isLast: boolean): Promise<Step> {
+    const [read, resume, digests, firstPut, firstDelete, ...rest] =
+      await called(() => addon.exportStep(this.#handle, path, id, start, end, stepBytes, Number(isLast)))
+    const built = digests && {
+      digests: [0, 2].map(at => ({ keys: numberAt(digests, at), sum: numberAt(digests, at + 1) })),
+      files: (['default', 'write', 'deletes'] as const).map((part, at) => {
+        const [counts, bytes] = [rest[2 * at]!, rest[2 * at + 1]!]
+        const firstKey = part === 'deletes' ? firstDelete! : firstPut!
+        return { part, bytes, rows: numberAt(counts, 0), rowBytes: numberAt(counts, 1), crc64Xor: counts.readBigUInt64LE(16), firstKey }
+      }).filter(({ bytes }) => bytes.length > 0),
+    }
+    return { bytesRead: numberAt(read!, 0), resume: resume!.length > 0 ? resume : undefined, built }
+  }
+
+  close(): void { addon.exportClose(this.#handle) }
+}
+
+/** The keys and values of an SST file, in the form of PackedRows. @throws StorageError if it is malformed or exceeds `bytesMax` */
+export const sstRows = async (file: Uint8Array, bytesMax: number): Promise<Buffer> =>
+  (await called(() => addon.sstRows(file, bytesMax)))[0]!
