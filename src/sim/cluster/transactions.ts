@@ -73,6 +73,7 @@ export class Transactions {
   readonly #random: SimRandom
   readonly #clients: readonly Machine[]
   readonly #workload: Workload
+  #isStarted = false
   #isStopped = false
   /** Operations under way. */
   #open = 0
@@ -126,6 +127,7 @@ export class Transactions {
   }
 
   start(): void {
+    this.#isStarted = true
     if (this.world.plan.transactions.isCut) this.#cut()
     this.#beginLate()
     if (this.#workload instanceof BankWorkload) this.#openBank(this.#workload)
@@ -205,6 +207,8 @@ export class Transactions {
    */
   async settle(leaders: () => readonly LedRange[], pass: () => Promise<void>): Promise<void> {
     if (!this.hasAny) return
+    // Faults can keep the workload from starting at all. The final read still expects the accounts.
+    if (!this.#isStarted && this.#workload instanceof BankWorkload) this.#openBank(this.#workload)
     const { scheduler, plan } = this.world
     const untilMs = scheduler.now + plan.transactions.lockTtlMs + lockMsMax
     const wait = async (rule: string, isOver: () => boolean, facts: () => string): Promise<void> => {
