@@ -102,6 +102,7 @@ Examples:
   karst bench coprocessor --vs postgres         compare push-down queries with PostgreSQL (Debian: postgresql)
   karst bench targets --vs ../290b2f5           all performance targets, in about ten minutes
   karst bench targets go-put --pd 10.0.0.1:2379  compare with a running cluster, such as TiKV, through client-go
+  karst bench targets go-put --with-tls         the cost of TLS; --with-node PATH compares another Node.js release
   karst bench geo                               geo-replication, in about six minutes
   karst bench failover --vs etcd                kill the leader of each system five times`
 
@@ -133,6 +134,8 @@ export function register(program: Command): void {
     .option('--dir <folder>', 'data folder of the temporary clusters; put it on the disk to measure', 'karst-data/bench')
     .option('--vs <system>', 'compare with: etcd, postgres (coprocessor), ws (the ws package), tls (mutual TLS and ws), keep (no MVCC garbage collection), '
       + 'one (one region), untimed (no latency histograms), or the folder of another checkout', parse.vs)
+    .option('--with-tls', 'targets: also run the client-go rows with mutual TLS')
+    .option('--with-node <path>', 'targets: also run the client-go rows with the servers on this Node.js binary', parse.node)
     .option('--json <file>', 'write all runs, the medians and a description of the machine to a file')
     .option('--markdown', 'also print the result as Markdown')
     .addHelpText('after', help())
@@ -145,6 +148,9 @@ async function main(names: readonly string[], options: BenchOptions, command: Co
   const chosen = special ? [] : workloadsOf(names, command)
   if (options.vs === 'postgres' && special?.name !== 'coprocessor') {
     command.error('error: --vs postgres needs the workload coprocessor', { exitCode: 2, code: 'karst.usage' })
+  }
+  if ((options.withTls === true || options.withNode !== undefined) && special?.name !== 'targets') {
+    command.error('error: --with-tls and --with-node need the workload targets', usage)
   }
   const stop = new AbortController()
   const onSignal = (): void => {

@@ -1,3 +1,4 @@
+import { spawnSync } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { InvalidArgumentError } from 'commander'
@@ -32,6 +33,10 @@ export interface BenchOptions {
   readonly dir: string
   /** `etcd`, `ws`, or the folder of another checkout. */
   readonly vs?: string
+  /** For the client-go rows of `targets`: also run a cluster with mutual TLS. */
+  readonly withTls?: true
+  /** Likewise with the servers on this Node.js binary. */
+  readonly withNode?: string
   readonly json?: string
   readonly markdown?: true
 }
@@ -41,6 +46,10 @@ export const optionLimits = { inFlightMax: 4_096, recordsMax: 100_000_000, value
 
 /** What is started of another checkout. */
 export const programOf = (folder: string): string => join(folder, 'bin/karst.mjs')
+
+/** Empty if the program cannot be run. */
+export const nodeVersionOf = (path: string): string =>
+  (spawnSync(path, ['--version'], { encoding: 'utf8', timeout: 60_000 }).stdout as string | null)?.trim() ?? ''
 
 export function whole(min: number, max: number): (text: string) => number {
   return text => {
@@ -99,6 +108,11 @@ export const parse = {
     const folder = resolve(text)
     if (existsSync(programOf(folder)) && existsSync(join(folder, 'dist/src/cli/main.js'))) return folder
     throw new InvalidArgumentError('Expected etcd, postgres, ws, tls, keep, one, untimed, or the folder of another checkout, built with npm run bootstrap')
+  },
+  node: (text: string): string => {
+    const path = resolve(text)
+    if (/^v\d+\./.test(nodeVersionOf(path))) return path
+    throw new InvalidArgumentError('Expected the path of a Node.js binary')
   },
   client: listOf(text => {
     const known: Readonly<Record<string, string>> = { typescript: 'TypeScript', native: 'native', go: 'Go', '1': '1 connection', n: 'N connections' }

@@ -1,12 +1,12 @@
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
 import { join, resolve } from 'node:path'
-import { TestAuthority } from '../../src/server/network/test-authority.js'
 import { Comparison, secondsOf, type Plan } from './comparison.js'
 import { EtcdSystem } from '../systems/etcd-system.js'
 import { BenchError } from './figures.js'
 import { buildGoLoader } from '../systems/go-load.js'
 import { GrpcSystem } from '../systems/grpc-system.js'
+import { withTls } from '../systems/karst-cluster.js'
 import { KarstSystem, type SystemOptions } from '../systems/karst-system.js'
 import { describe, machineFacts, type Machine } from './machine.js'
 import { programOf, type BenchOptions } from './options.js'
@@ -78,13 +78,9 @@ export async function runWorkloads(works: readonly Workload[], options: BenchOpt
 
 /** TLS always uses `ws`, so plaintext `ws` runs too. That separates the cost of TLS from the cost of the library. */
 async function addTlsSystems(systems: System[], ours: SystemOptions): Promise<void> {
-  const start = async (name: string, flags: readonly string[], more: Partial<SystemOptions>): Promise<void> => {
-    systems.push(await KarstSystem.start({ ...ours, folder: `${ours.folder}-${name}`, flags: [...ours.flags ?? [], ...flags], ...more }, name))
-  }
-  await start('ws', ['--set', 'server.sockets=ws'], {})
-  const tls = new TestAuthority(join(`${ours.folder}-tls`, 'certificates')).create().issue('node')
-  const flags = ['--ca-path', tls.caPath, '--cert-path', tls.certPath, '--key-path', tls.keyPath]
-  await start('tls', flags, { pdFlags: flags, tls })
+  const flags = [...ours.flags ?? [], '--set', 'server.sockets=ws']
+  systems.push(await KarstSystem.start({ ...ours, folder: `${ours.folder}-ws`, flags }, 'ws'))
+  systems.push(await KarstSystem.start(withTls({ ...ours, folder: `${ours.folder}-tls` }), 'tls'))
 }
 
 /** Another karst: started in the same way, on the same disk, asked by the same clients. */

@@ -1,6 +1,7 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import type { CertificateFiles } from '../../src/server/network/test-authority.js'
 import { BenchError, type LoadFigures } from '../harness/figures.js'
 import { run, runLoader } from './native-load.js'
 import type { Cell, Driver, RunSettings } from '../harness/subject.js'
@@ -39,6 +40,7 @@ export interface GoPlan {
   readonly inFlight: number
   readonly valueBytes: number
   readonly operations: readonly GoOperation[]
+  readonly tls?: CertificateFiles | undefined
   readonly isRaw?: boolean
   readonly isV1?: boolean
   readonly isOnce?: boolean

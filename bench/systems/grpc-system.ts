@@ -38,7 +38,7 @@ export class GrpcSystem implements System {
   readonly #loaded = new Map<Mode, RunSettings>()
 
   private constructor(readonly name: string, readonly address: string, readonly isV1: boolean, readonly regions: number,
-    readonly cluster?: KarstCluster) {}
+    readonly cluster?: KarstCluster, readonly tls?: KarstOptions['tls']) {}
 
   static at(pd: readonly string[], { api, regions }: Pick<BenchOptions, 'api' | 'regions'>, name: string): GrpcSystem {
     if (regions > regionsMax) throw new BenchError(`client-go supports at most ${regionsMax} regions, not ${regions}; lower --regions`)
@@ -49,8 +49,9 @@ export class GrpcSystem implements System {
   static async start(options: KarstOptions, regions: number, name: string): Promise<GrpcSystem> {
     const address = `127.0.0.1:${(await freePorts(1))[0]}`
     const flags = [...options.flags ?? [], '--grpc-addr', '127.0.0.1:0']
-    const cluster = await KarstCluster.open({ ...options, keyspace: 0, flags, pdFlags: ['--grpc-addr', address] })
-    return new GrpcSystem(name, address, false, regions, cluster)
+    const pdFlags = [...options.pdFlags ?? [], '--grpc-addr', address]
+    const cluster = await KarstCluster.open({ ...options, keyspace: 0, flags, pdFlags })
+    return new GrpcSystem(name, address, false, regions, cluster, options.tls)
   }
 
   serverPids(): readonly number[] { return this.cluster?.pids ?? [] }
@@ -85,7 +86,7 @@ export class GrpcSystem implements System {
   }
 
   #plan(mode: Mode, { seconds, valueBytes }: RunSettings): Omit<GoPlan, 'inFlight' | 'operations'> {
-    return { system: 'karst', address: this.address, isV1: this.isV1, isRaw: mode === 'raw', seconds, valueBytes }
+    return { system: 'karst', address: this.address, tls: this.tls, isV1: this.isV1, isRaw: mode === 'raw', seconds, valueBytes }
   }
 
   async #onAllRecords(does: 'write' | 'delete', mode: Mode, settings: RunSettings, splitKeys: readonly string[]): Promise<void> {

@@ -1,3 +1,4 @@
+import { join } from 'node:path'
 import { engineKeyOf, wireKeyOfText } from '../../src/rawkv/codec.js'
 import { toTxnKey } from '../../src/client/txn/keys.js'
 import { emptyBytes, equalBytes, toHex } from '../../src/common/bytes.js'
@@ -8,7 +9,7 @@ import { ProcessCluster, type NodeProcess } from '../../src/verify/process-clust
 import type { RequestContext } from '../../src/wire/messages.js'
 import { openConnection, type Connection } from '../../src/server/connection.js'
 import { commandTls } from '../../src/server/network/command-tls.js'
-import type { CertificateFiles } from '../../src/server/network/test-authority.js'
+import { TestAuthority, type CertificateFiles } from '../../src/server/network/test-authority.js'
 import { noLog } from '../../src/server/process/logging.js'
 import { BenchError, metric } from '../harness/figures.js'
 import { inParallel, pause, temporaryFolder } from '../harness/processes.js'
@@ -38,11 +39,20 @@ export interface KarstOptions {
   readonly environment?: Readonly<Record<string, string>>
   /** `bin/karst.mjs` of another checkout: a version to compare with. */
   readonly program?: string | undefined
+  /** The Node.js binary of the servers. Default: that of this process. */
+  readonly runtime?: string | undefined
   /** Extra flags of the stores of our own. */
   readonly flags?: readonly string[]
   readonly pdFlags?: readonly string[]
   /** The client certificate. Default: the command's. */
   readonly tls?: CertificateFiles
+}
+
+/** The same cluster with mutual TLS. Its nodes and clients share one certificate, which is kept in its folder. */
+export function withTls<Options extends KarstOptions>(options: Options): Options {
+  const tls = new TestAuthority(join(options.folder, 'certificates')).create().issue('node')
+  const flags = ['--ca-path', tls.caPath, '--cert-path', tls.certPath, '--key-path', tls.keyPath]
+  return { ...options, tls, flags: [...options.flags ?? [], ...flags], pdFlags: [...options.pdFlags ?? [], ...flags] }
 }
 
 /** For figures about memory and disks, which a machine with more memory would change. */
@@ -59,9 +69,10 @@ export class KarstCluster {
 
   /** Ready for writes when it resolves; rejects with BenchError when it does not get there. */
   static async open(options: KarstOptions): Promise<KarstCluster> {
-    const { folder, keyspace, environment = {}, program, flags = [], pdFlags = [] } = options
+    const { folder, keyspace, environment = {}, program, runtime, flags = [], pdFlags = [] } = options
     const isOwn = options.pd.length === 0
-    const processes = isOwn ? await ProcessCluster.start({ folder, stores: ownStores, environment, program, flags, pdFlags }) : undefined
+    const own = { folder, stores: ownStores, environment, program, runtime, flags, pdFlags }
+    const processes = isOwn ? await ProcessCluster.start(own) : undefined
     const pd = processes ? [processes.pd.address] : options.pd
     const connection = openConnection({ name: 'bench', log: noLog, pdAddresses: pd, keyspace, tls: commandTls(options.tls) })
     const cluster = new KarstCluster(pd, keyspace, processes, connection)

@@ -18,6 +18,11 @@ export interface Target {
 /** The highest acceptable ratio of server CPU per operation, and of a store's peak memory. */
 export const guardRatioMax = 1.1
 
+/** The clusters of --with-tls and --with-node. With both options, a third has both changes. */
+export const variantNames = ['tls', 'node', 'node+tls'] as const
+/** The lowest acceptable rate of such a cluster, over that of the default one. */
+export const variantRatioMin = 0.85
+
 const named = (name: string): Workload => findWorkload(name)!
 
 const sysbench = (name: string): Workload => ({

@@ -3,7 +3,7 @@ import { join, resolve } from 'node:path'
 import { Comparison, secondsOf } from '../harness/comparison.js'
 import { BenchError } from '../harness/figures.js'
 import { describe, machineFacts } from '../harness/machine.js'
-import { programOf, type BenchOptions } from '../harness/options.js'
+import { nodeVersionOf, programOf, type BenchOptions } from '../harness/options.js'
 import { residentBytes } from '../harness/processes.js'
 import { Progress } from '../harness/progress.js'
 import { asTable, markdownTable, type Measurement } from '../harness/report.js'
@@ -13,11 +13,11 @@ import { hasCommand, missingForEtcd } from '../harness/tools.js'
 import { EtcdSystem } from '../systems/etcd-system.js'
 import { buildGoLoader } from '../systems/go-load.js'
 import { GrpcSystem } from '../systems/grpc-system.js'
-import type { KarstOptions } from '../systems/karst-cluster.js'
+import { withTls, type KarstOptions } from '../systems/karst-cluster.js'
 import { KarstSystem } from '../systems/karst-system.js'
 import { TidbSystem } from '../systems/tidb-system.js'
 import { stampOf } from '../workloads/templates.js'
-import type { SetUp, Target } from './rows.js'
+import { variantNames, type SetUp, type Target } from './rows.js'
 import { external, outcomeOf, tablesOf, type Outcome, type PeakMemory } from './tables.js'
 
 type Subject = KarstSystem | GrpcSystem | TidbSystem | EtcdSystem
@@ -33,7 +33,7 @@ const defaults = { seconds: 2, warmUp: 5, rounds: 5, records: 50_000 } as const
 const guardRounds = 9
 const goRegions = 16
 const manyRegions = 100
-const leftColumns = new Set(['row', 'peer', 'guard'])
+const leftColumns = new Set(['row', 'peer', 'guard', 'variant'])
 
 /** Parts of the names of the clients that run. A native client skips karst when it has several regions. */
 const clients: Readonly<Record<SetUp, readonly string[]>> = {
@@ -56,6 +56,7 @@ export async function runTargets(rows: readonly Target[], given: BenchOptions, c
       results.notes.push(`${setUp} was not measured: ${(error as Error).message}`)
     }
   }
+  if (options.withNode !== undefined) results.notes.push(`node: the servers run on Node ${nodeVersionOf(options.withNode)}`)
   const tables = tablesOf(results.outcomes, results.memory)
   const notes = results.notes.map(note => `- ${note}`)
   context.print([...tables.map(table => `${asTable(table.heads, table.rows, leftColumns)}\n`), ...notes, describe(machine)].join('\n'))
@@ -110,7 +111,13 @@ async function startersOf(setUp: SetUp, options: BenchOptions, signal: AbortSign
   if (setUp === 'client-go') {
     await buildGoLoader(signal)
     const other = pd === undefined ? [] : [() => Promise.resolve(GrpcSystem.at(pd, { api, regions: goRegions }, external))]
-    return [...versions.map(name => () => GrpcSystem.start(cluster(name), goRegions, name)), ...other]
+    const variants = variantNames.flatMap(name => {
+      const [hasTls, hasNode] = [name !== 'node', name !== 'tls']
+      if ((hasTls && options.withTls !== true) || (hasNode && options.withNode === undefined)) return []
+      const plain = { ...cluster(name), runtime: hasNode ? options.withNode : undefined }
+      return [() => GrpcSystem.start(hasTls ? withTls(plain) : plain, goRegions, name)]
+    })
+    return [...versions.map(name => () => GrpcSystem.start(cluster(name), goRegions, name)), ...variants, ...other]
   }
   if (setUp === 'tidb') {
     if (!hasCommand('sysbench')) throw new BenchError('it needs sysbench (Debian: sysbench)')

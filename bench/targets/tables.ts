@@ -1,6 +1,6 @@
 import { ratioOf, type Ratio } from '../harness/paired.js'
 import { summarize, type Measurement, type Summary } from '../harness/report.js'
-import { guardRatioMax, type SetUp, type Target } from './rows.js'
+import { guardRatioMax, variantNames, variantRatioMin, type SetUp, type Target } from './rows.js'
 
 /** The name of the cluster given with --pd. */
 export const external = 'external'
@@ -16,6 +16,8 @@ export interface Outcome {
   readonly ratio: Ratio | undefined
   /** karst's rate over that of the cluster given with --pd. */
   readonly externalRatio: Ratio | undefined
+  /** The rate of each cluster of --with-tls and --with-node over karst's. */
+  readonly variantRatios: Readonly<Record<string, Ratio>>
   /** Undefined without a peer. A row with a failed operation is not met. */
   readonly isMet: boolean | undefined
 }
@@ -37,14 +39,18 @@ export function outcomeOf({ name, peer, required, work }: Target, all: readonly 
   const slowestFirst = summarize(measurements, undefined).sort((left, right) => left.perSecond - right.perSecond)
   const systems = Object.fromEntries(slowestFirst.map(row => [row.system, row]))
   const runsOf = (system: string): Measurement[] => measurements.filter(one => one.system === system && one.client === systems[system]?.client)
-  const ratioTo = (other: string, figure: 'perSecond' | 'serverCpuUs'): Ratio | undefined => {
-    const ratios = runsOf('karst').flatMap(own => runsOf(other).filter(one => one.round === own.round).map(one => own[figure] / one[figure]))
+  const ratioTo = (other: string, figure: 'perSecond' | 'serverCpuUs', system = 'karst'): Ratio | undefined => {
+    const ratios = runsOf(system).flatMap(own => runsOf(other).filter(one => one.round === own.round).map(one => own[figure] / one[figure]))
     return ratios.length === 0 ? undefined : ratioOf(ratios)
   }
   const ratio = ratioTo(peer, required === undefined ? 'serverCpuUs' : 'perSecond')
   const hasFailures = [systems['karst'], systems[peer]].some(row => row !== undefined && row.failed > 0)
   const isMet = ratio && !hasFailures && (required === undefined ? ratio.median <= guardRatioMax : ratio.median >= required)
-  return { name, peer, required, systems, ratio, externalRatio: ratioTo(external, 'perSecond'), isMet }
+  const variantRatios = Object.fromEntries(variantNames.flatMap(variant => {
+    const found = ratioTo('karst', 'perSecond', variant)
+    return found === undefined ? [] : [[variant, found] as const]
+  }))
+  return { name, peer, required, systems, ratio, externalRatio: ratioTo(external, 'perSecond'), variantRatios, isMet }
 }
 
 const fixed = (value: number | undefined, digits: number): string => value === undefined || Number.isNaN(value) ? '–'
@@ -69,6 +75,17 @@ function rateTable(outcomes: readonly Outcome[]): Table {
   return { heads, rows }
 }
 
+function variantTable(outcomes: readonly Outcome[]): Table {
+  const heads = ['row', 'variant', 'ops/s', 'default ops/s', 'ratio', '95 %', 'required', 'met', 'server µs/op', 'default', 'client µs/op', 'default']
+  const rows = outcomes.flatMap(({ name, systems, variantRatios }) => Object.entries(variantRatios).map(([variant, ratio]) => {
+    const both = [systems[variant], systems['karst']]
+    const isMet = ratio.median >= variantRatioMin && both.every(row => row?.failed === 0)
+    return [name, variant, ...both.map(row => fixed(row?.perSecond, 0)), fixed(ratio.median, 2), interval(ratio), fixed(variantRatioMin, 2),
+      verdict(isMet), ...both.map(row => fixed(row?.serverCpuUs, 0)), ...both.map(row => fixed(row?.clientCpuUs, 0))]
+  }))
+  return { heads, rows }
+}
+
 function guardTable(outcomes: readonly Outcome[], memory: readonly PeakMemory[]): Table {
   const limit = fixed(guardRatioMax, 2)
   const cpu = outcomes.map(({ name, systems: { karst, before }, ratio, isMet }) => [`${name}: server µs/op`,
@@ -80,5 +97,6 @@ function guardTable(outcomes: readonly Outcome[], memory: readonly PeakMemory[])
 
 export function tablesOf(outcomes: readonly Outcome[], memory: readonly PeakMemory[]): Table[] {
   const rates = rateTable(outcomes.filter(one => one.required !== undefined))
-  return [rates, guardTable(outcomes.filter(one => one.required === undefined), memory)].filter(table => table.rows.length > 0)
+  const guards = guardTable(outcomes.filter(one => one.required === undefined), memory)
+  return [rates, variantTable(outcomes), guards].filter(table => table.rows.length > 0)
 }

@@ -47,6 +47,8 @@ export interface ProcessClusterOptions {
   readonly environment?: Readonly<Record<string, string>>
   /** The `bin/karst.mjs` of another checkout, to run instead of this one. */
   readonly program?: string | undefined
+  /** The Node.js binary that runs it. Default: that of this process. */
+  readonly runtime?: string | undefined
 }
 
 /** Extra settings for one start of one process. */
@@ -74,7 +76,7 @@ export class ProcessCluster {
   private constructor(
     readonly folder: string, readonly members: readonly NodeProcess[], readonly stores: readonly NodeProcess[],
     readonly environment: Readonly<Record<string, string>>, readonly program: string, readonly relays: Relays,
-    readonly hosts: Hosts | undefined, readonly zones: ZonePlan | undefined,
+    readonly hosts: Hosts | undefined, readonly zones: ZonePlan | undefined, readonly runtime: string,
   ) {
     process.on('exit', this.#endAll)
   }
@@ -122,7 +124,7 @@ export class ProcessCluster {
     const program = options.program ?? programPath
     const { folder, environment = {}, hosts, zones } = options
     return new ProcessCluster(folder, await inZones(members, zones), await inZones(stores, zones), environment, program, relays, hosts,
-      zones)
+      zones, options.runtime ?? process.execPath)
   }
 
   /** The first member of PD. */
@@ -140,7 +142,7 @@ export class ProcessCluster {
     const log = openSync(this.logPath(node), 'a')
     // HOME is the cluster's folder, so the cluster gets its own secret and leaves nothing behind. The node exits when its
     // standard input closes, which happens however this process ends.
-    const [command, ...args] = [...this.hosts?.enter(hostOf(node.address)) ?? [], process.execPath,
+    const [command, ...args] = [...this.hosts?.enter(hostOf(node.address)) ?? [], this.runtime,
       '--enable-source-maps', this.program, ...node.args, '--stop-with-stdin', ...(more.flags ?? [])]
     const child = spawn(command!, args,
       { stdio: ['pipe', log, log], env: { ...process.env, HOME: this.folder, ...this.environment, ...more.environment } })

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/pingcap/kvproto/pkg/kvrpcpb"
+	"github.com/tikv/client-go/v2/config"
 	tikverr "github.com/tikv/client-go/v2/error"
 	"github.com/tikv/client-go/v2/rawkv"
 	"github.com/tikv/client-go/v2/tikv"
@@ -51,6 +52,7 @@ func openRaw(p plan) attempt {
 	if p.IsV1 {
 		options = nil
 	}
+	options = append(options, rawkv.WithSecurity(config.GetGlobalConfig().Security))
 	client, err := rawkv.NewClientWithOpts(context.Background(), strings.Split(p.Address, ","), options...)
 	must(err)
 	if len(p.SplitKeys) > 0 {

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/pingcap/log"
+	"github.com/tikv/client-go/v2/config"
 )
 
 // A TxnOperation of bench/workloads.ts.
@@ -34,6 +35,8 @@ type plan struct {
 	IsRaw, IsV1 bool
 	// IsOnce: run each operation once, however long that takes. It loads and removes the records.
 	IsOnce bool
+	// Empty paths: plaintext.
+	TLS struct{ CaPath, CertPath, KeyPath string }
 	// Regions are split at these keys, and scattered, before the first operation.
 	SplitKeys []string
 	// Taken in turn, and from the beginning again.
@@ -121,6 +124,8 @@ func main() {
 	must(err)
 	var p plan
 	must(json.Unmarshal(text, &p))
+	security := config.NewSecurity(p.TLS.CaPath, p.TLS.CertPath, p.TLS.KeyPath, nil)
+	config.UpdateGlobal(func(global *config.Config) { global.Security = security })
 	open := openKarst
 	if p.System == "etcd" {
 		open = openEtcd
