@@ -81,3 +81,10 @@ export function prefixEnd(prefix: Uint8Array): Uint8Array {
   }
   return emptyBytes
 }
+
+/** FNV-1a, for tables in memory in which a collision is harmless. */
+export function hashBytes(key: Uint8Array): number {
+  let hash = 0x811c9dc5
+  for (let at = 0; at < key.length; at++) hash = Math.imul(hash ^ key[at]!, 0x01000193)
+  return hash
+}

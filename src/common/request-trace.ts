@@ -27,6 +27,8 @@ export class RequestTrace {
   readonly spentMs: number[]
   /** When the current stage began, in monotonic time. Initialized as a number so that V8 updates it in place. */
   sinceMs = 0
+  /** See `skipTo`. */
+  skippedMs = 0
   #blocksRead = 0
 
   constructor(clock: Clock, arrivedAtMs: number) {
@@ -46,6 +48,13 @@ export class RequestTrace {
 
   /** Changes the stage without reading the clock. The time since the current stage began counts towards the new one. */
   continueAs(stage: Stage): void { this.#stage = stage }
+
+  /** Enters a stage after a deliberate delay, which counts towards no stage and not as the request's latency. */
+  skipTo(stage: Stage, nowMs: number): void {
+    this.skippedMs += nowMs - this.sinceMs
+    this.#stage = stage
+    this.sinceMs = nowMs
+  }
 
   addBlocks(count = 0): void { this.#blocksRead += count }
 

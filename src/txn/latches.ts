@@ -1,3 +1,5 @@
+import { hashBytes } from '../common/bytes.js'
+
 /** A command's claim on its keys, held from before it reads until its changes are visible. */
 export interface Latch {
   readonly slots: number[]
@@ -26,7 +28,7 @@ export class Latches {
   acquire(keys: readonly Uint8Array[], run: (latch: Latch) => void, isNext = false): void {
     const latch: Latch = { slots: [], blockedBy: 0, run }
     for (const key of keys) {
-      const slot = hashOf(key)
+      const slot = hashBytes(key)
       const queue = this.#queues.get(slot)
       if (queue?.at(-1) === latch) continue
       latch.slots.push(slot)
@@ -63,11 +65,4 @@ export class Latches {
       this.#isRunning = false
     }
   }
-}
-
-/** FNV-1a */
-function hashOf(key: Uint8Array): number {
-  let hash = 0x811c9dc5
-  for (let at = 0; at < key.length; at++) hash = Math.imul(hash ^ key[at]!, 0x01000193)
-  return hash
 }

@@ -1,10 +1,11 @@
+import { emptyBytes } from '../common/bytes.js'
 import type { Env } from '../common/env.js'
 import type { RequestError, ServerError } from '../common/errors.js'
 import type { KeyError } from '../common/key-error.js'
 import { storeId, ts } from '../common/ids.js'
 import type { RegionId, StoreId, Ts } from '../common/ids.js'
 import type { Region } from '../common/region.js'
-import { wholeRegion } from '../common/key-range.js'
+import { afterKey, wholeRegion } from '../common/key-range.js'
 import { err, ok } from '../common/result.js'
 import type { Result } from '../common/result.js'
 import { laterTs, tsMax, tsZero } from '../common/ts-codec.js'
@@ -27,13 +28,14 @@ import { pessimisticRollback } from './actions/pessimistic-rollback.js'
 import { prewrite } from './actions/prewrite.js'
 import { resolveLock, resolvedLocks } from './actions/resolve-lock.js'
 import { txnHeartBeat } from './actions/txn-heart-beat.js'
-import type { RangeReads } from './api.js'
+import type { RangeRead, RangeReadOutcomes, RangeReads } from './api.js'
+import { Commits } from './commit/commits.js'
 import { boundsOf, ingestDirectly } from './direct-ingest.js'
 import { DeadlockDetector } from './lock-wait/deadlock-detector.js'
 import { defaultLeaderLockLimits, LeaderLocks } from './leader-locks.js'
 import type { LeaderLockLimits } from './leader-locks.js'
 import { LeaderQueries } from './read/leader-queries.js'
-import type { ChannelTo } from './read/leader-queries.js'
+import type { ChannelTo, ReplicaRead } from './read/leader-queries.js'
 import { checkBounds, checkIngestKeys, checkKeys, locksPageMax, queuesPageMax, queueWaitersMax, unpagedKeysMax } from './limits.js'
 import { LockRequests } from './lock-wait/lock-requests.js'
 import { LockWaits } from './lock-wait/lock-waits.js'
@@ -50,7 +52,7 @@ import type { AskTimestamp } from './timestamps.js'
 import { TxnReads } from './read/txn-reads.js'
 import { WaitReports } from './lock-wait/wait-reports.js'
 import type { FindDetector } from './lock-wait/wait-reports.js'
-import { WatchHub } from './watch/watch-hub.js'
+import { waitMsMax as pollWaitMsMax, WatchHub } from './watch/watch-hub.js'
 
 type Respond<N extends RpcName> = (result: RpcResult<N>) => void
 type RespondErrors = (result: Result<{ readonly errors: readonly KeyError[] }, ServerError>) => void
@@ -59,6 +61,8 @@ type Adapt<Request> = (request: Request, view: RegionView) => Result<Request, Se
 type Done<Value> = (result: Result<Outcome<Value>, ServerError>) => void
 
 const timeoutMsDefault = 10_000
+/** A watcher sends its next poll within this time of a response. */
+const nextPollMs = 1_000
 /** A watch has already passed the commit timestamp of an ingest, so it would never see the rows. */
 const watchedRange: RequestError =
   { kind: 'InvalidArgument', reason: 'cannot ingest into a range that is being watched: stop the watch first' }
@@ -97,9 +101,10 @@ export function openTxns(ports: TxnPorts): Txns {
     handlers: handlersOf(service), safeTs: region => service.safe.of(region).ts, resolved: () => service.rounds.report(),
     pdView: () => service.pdView(),
     isFree: (region, maxTs, done) => { service.isFree(region, maxTs, done) },
-    openRanges: (read, outcomes) => { service.read(read.at, outcomes.refused, () => { service.readsOf(read).openRanges(read, outcomes) }) },
+    openRanges: (read, outcomes) => { service.openRanges(read, outcomes) },
     metrics: () => ({
-      ...service.rounds.metrics(), ...service.hub.metrics(), ...service.obtained.metrics(), txn_lock_waiters: service.waits.count,
+      ...service.rounds.metrics(), ...service.hub.metrics(), ...service.obtained.metrics(), ...service.commits.delayed.metrics(),
+      txn_lock_waiters: service.waits.count,
       txn_oldest_blocker_seconds: service.rounds.secondsSince(service.waits.oldestHolder ?? tsZero),
     }),
   }
@@ -107,7 +112,11 @@ export function openTxns(ports: TxnPorts): Txns {
 
 function handlersOf(service: TxnService): RpcHandlers {
   return {
-    KvWatch: (request, respond) => { service.hub.watch(request, respond) },
+    KvWatch: (request, respond) => {
+      // Any lock holds back the resolved timestamp of its region.
+      service.commits.delayed.suspend(request.context.regionId, Math.min(request.waitMs, pollWaitMsMax) + nextPollMs)
+      service.hub.watch(request, respond)
+    },
     TellSafeTs: (request, respond, rpc) => {
       service.observe(request.closedTs)
       respond(service.safe.learn(request, storeId(rpc.nodeId)))
@@ -117,11 +126,7 @@ function handlersOf(service: TxnService): RpcHandlers {
       if (isUnpaged === true) return respond(ok({ queues: service.waits.queues(queuesMax, waitersMax) }))
       respond(ok({ queues: service.waits.queues(Math.min(queuesMax, queuesPageMax), Math.min(waitersMax, queueWaitersMax)) }))
     },
-    KvReadIndex: (request, respond) => {
-      if (request.obtainsTs === true) return service.fresh.readIndex(request, respond)
-      const latest = request.reads.reduce((ts, { at }) => laterTs(ts, latestOf(at)), tsZero)
-      service.inTime(latest, respond, () => { service.reads.readIndex(request, respond) })
-    },
+    KvReadIndex: (request, respond) => { service.readIndex(request, respond) },
     KvGet: (request, respond, rpc) => { service.get(request, respond, rpc) },
     KvScan: (request, respond) => { service.scan(request, respond) },
     KvScanLock: (request, respond) => { service.inTime(request.maxTs, respond, () => { service.reads.scanLock(request, respond) }) },
@@ -175,6 +180,7 @@ class TxnService {
   readonly #locks: LockRequests
   readonly #replicaReads: ReplicaReads
   readonly #readWaits: ReadWaits
+  readonly commits: Commits
   readonly waits: LockWaits
   readonly detector: DeadlockDetector
   readonly safe: SafeTs
@@ -212,9 +218,14 @@ class TxnService {
       }
     }
     this.#scheduler = new Scheduler({ env, store, concurrency: this.#concurrency, locks, onReleased })
+    const isAwaited = (key: Uint8Array): boolean => waits.has(key) || this.#readWaits.has(key)
+    const { delayed } = this.commits = new Commits({ env, store, scheduler: this.#scheduler, isAwaited })
+    // The lock's commit may have arrived while the waiter's command was running.
+    waits.onWait = ({ regionId, lock }) => { delayed.beforeCommand(regionId, [lock.key]) }
     const wakeAll = (regionId: RegionId): void => { env.defer(() => { waits.wakeAll(regionId) }) }
     this.reads.unwritten = (view, scan) => locks.within(view, scan)
     store.observe(locks)
+    store.observe(delayed)
     store.observe({ before: (_event, { regionId }, term, ready) => { this.#scheduler.saveLocks(regionId, term, ready) } })
     store.observe(this.#timestamps)
     store.observe(this.detector)
@@ -239,19 +250,45 @@ class TxnService {
   read(at: ReadAt, refuse: Refuse, then: () => void): void { this.inTime(latestOf(at), refuse, then) }
 
   get(request: Requests['KvGet'], respond: Respond<'KvGet'>, rpc: RpcHandlerContext): void {
+    this.commits.delayed.beforeGet(request.context.regionId, request.keys, () => { this.#get(request, respond, rpc) })
+  }
+
+  #get(request: Requests['KvGet'], respond: Respond<'KvGet'>, rpc: RpcHandlerContext): void {
     const reads = this.readsOf(request)
     if (request.obtainsTs === true) return (reads === this.reads ? this.fresh : reads).get(request, respond)
     this.read(request.at, respond, () => {
       if (rpc.waitsForCommits !== true || reads !== this.reads) return reads.get(request, respond)
       const waitMs = Math.min(readWaitMsMax, (deadlineOf(request.context, rpc) - rpc.arrivedAtMs) / 2)
-      this.#readWaits.run(done => { reads.get(request, done) }, respond, rpc.arrivedAtMs + waitMs)
+      this.#readWaits.run(done => {
+        reads.get(request, result => {
+          done(result)
+          // The lock's commit may have arrived during the read.
+          if (result.ok && result.value.errors.length > 0) this.commits.delayed.beforeCommand(request.context.regionId, request.keys)
+        })
+      }, respond, rpc.arrivedAtMs + waitMs)
     })
   }
 
   scan(request: Requests['KvScan'], respond: Respond<'KvScan'>): void {
     const reads = this.readsOf(request)
-    if (request.obtainsTs === true) return (reads === this.reads ? this.fresh : reads).scan(request, respond)
-    this.read(request.at, respond, () => { reads.scan(request, respond) })
+    this.commits.delayed.beforeScan(request.context.regionId, () => [request], () => {
+      if (request.obtainsTs === true) return (reads === this.reads ? this.fresh : reads).scan(request, respond)
+      this.read(request.at, respond, () => { reads.scan(request, respond) })
+    })
+  }
+
+  openRanges(read: RangeRead, outcomes: RangeReadOutcomes): void {
+    this.commits.delayed.beforeScan(read.context.regionId, () => read.ranges, () => {
+      this.read(read.at, outcomes.refused, () => { this.readsOf(read).openRanges(read, outcomes) })
+    })
+  }
+
+  readIndex(request: Requests['KvReadIndex'], respond: Respond<'KvReadIndex'>): void {
+    this.commits.delayed.beforeScan(request.context.regionId, () => request.reads.flatMap(rangesOf), () => {
+      if (request.obtainsTs === true) return this.fresh.readIndex(request, respond)
+      const latest = request.reads.reduce((ts, { at }) => laterTs(ts, latestOf(at)), tsZero)
+      this.inTime(latest, respond, () => { this.reads.readIndex(request, respond) })
+    })
   }
 
   readsOf({ context: { extras } }: { readonly context: RequestContext }): Pick<TxnReads, 'get' | 'scan' | 'openRanges'> {
@@ -270,10 +307,11 @@ class TxnService {
     action: Action<Request, Value>, request: Request, keys: readonly Uint8Array[], rpc: RpcHandlerContext, done: Done<Value>,
     mayUseReserve = false, adapt?: Adapt<Request>, isWoken = false,
   ): void {
-    const refusal: RequestError | undefined = checkKeys(keys, rpc.isUnpaged === true ? unpagedKeysMax : undefined)
+    const refusal: RequestError | undefined = checkKeys(keys, keysMaxOf(rpc))
     if (refusal !== undefined) return done(err(refusal))
     const { context } = request
     this.inTime(latestTsOf(action, request), done, () => {
+      this.commits.delayed.beforeCommand(context.regionId, keys)
       this.#scheduler.run({ action, request, context, untilMs: deadlineOf(context, rpc), mayUseReserve, isWoken, done, adapt })
     })
   }
@@ -301,7 +339,12 @@ class TxnService {
       if (this.#timestamps.isInStep(region.regionId, term)) return ok(asked)
       return rpc.takesNoFallback === true ? err({ kind: 'MaxTimestampNotSynced' }) : ok(inTwoPhases(asked))
     }
-    this.write(prewrite, request, rpc, told(respond, nothing, value => value), isCalculated ? adapt : undefined)
+    this.commits.delayed.onPrewrite(request.context.regionId)
+    this.write(prewrite, request, rpc, told(respond, nothing, value => {
+      const maxTs = value.minCommitTs === tsZero ? undefined : this.#concurrency.maxTs
+      if (value.onePcCommitTs === tsZero) this.commits.prewritten.add(request, maxTs)
+      return value
+    }), isCalculated ? adapt : undefined)
   }
 
   /**
@@ -314,13 +357,11 @@ class TxnService {
     })
   }
 
-  /** A missing lock and record prove a failure only above the GC safe point. Below it, an earlier attempt may have committed. */
   commit(request: Requests['KvCommit'], respond: Respond<'KvCommit'>, rpc: RpcHandlerContext): void {
-    this.plain(commit, request, request.keys, result => {
-      const { safePoint: safeTs } = this.#store
-      const isForgotten = result.ok && result.value.errors[0]?.kind === 'TxnLockNotFound' && request.commitTs <= safeTs
-      respond(isForgotten ? err({ kind: 'BelowSafePoint', safeTs }) : result)
-    }, rpc, true)
+    const refusal = checkKeys(request.keys, keysMaxOf(rpc))
+    if (refusal !== undefined) return respond(err(refusal))
+    const one = { request, respond, untilMs: deadlineOf(request.context, rpc) }
+    this.inTime(commit.latestTs(request), respond, () => { this.commits.run(one) })
   }
 
   lock(request: Requests['KvPessimisticLock'], respond: Respond<'KvPessimisticLock'>, rpc: RpcHandlerContext): void {
@@ -415,11 +456,16 @@ class TxnService {
 
 type LockFound = Parameters<typeof resolvedLocks>[0][number]
 
+const rangesOf = ({ keys, isRange }: ReplicaRead): RangeRead['ranges'] =>
+  isRange ? [{ start: keys[0] ?? emptyBytes, end: keys[1] ?? emptyBytes }] : keys.map(key => ({ start: key, end: afterKey(key) }))
+
 /** Read committed and a read of the latest version do not raise max_ts. */
 const latestOf = ({ isolation, ts }: ReadAt): Ts => isolation === 'RC' || ts === tsMax ? tsZero : ts
 
 const latestTsOf = <Request>({ latestTs, readTs }: Action<Request, unknown>, request: Request): Ts =>
   laterTs(latestTs(request), readTs?.(request) ?? tsZero)
+
+const keysMaxOf = ({ isUnpaged }: RpcHandlerContext): number | undefined => isUnpaged === true ? unpagedKeysMax : undefined
 
 const deadlineOf = ({ timeoutMs }: RequestContext, { arrivedAtMs }: RpcHandlerContext): number =>
   arrivedAtMs + (timeoutMs > 0 ? timeoutMs : timeoutMsDefault)

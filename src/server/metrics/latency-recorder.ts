@@ -62,7 +62,7 @@ export class LatencyRecorder implements DiskTimes {
       asked.context = party.context
       handler(request, result => {
         const nowMs = this.#clock.monotonicMs()
-        const totalMs = nowMs - rpc.arrivedAtMs
+        const totalMs = nowMs - rpc.arrivedAtMs - party.trace.skippedMs
         record(totalMs, result)
         if (++party.answered === party.size) this.#end(party, nowMs)
         if (totalMs >= this.#slow.settings.thresholdMs) this.#onSlow(name, request, result, rpc, nowMs)
@@ -86,7 +86,7 @@ export class LatencyRecorder implements DiskTimes {
   #onSlow(kind: RpcName, request: Requests[RpcName], result: RpcResult<RpcName>, rpc: RpcHandlerContext, nowMs: number): void {
     const { regionId, trace } = (request as Requests['RawGet']).context
     trace!.end(nowMs)
-    this.#slow.add(nowMs - rpc.arrivedAtMs, () => ({
+    this.#slow.add(nowMs - rpc.arrivedAtMs - trace!.skippedMs, () => ({
       kind, regionId, key: firstKeyOf(kind, request), client: rpc.remote, waterfall: waterfallOf(trace!, result),
       outcome: result.ok ? keyErrorOf(result.value)?.kind ?? 'ok' : result.error.kind,
     }))

@@ -15,6 +15,7 @@ const advice: readonly (readonly [RegExp, string])[] = [
   [/compaction_backlog|writes_paused|snapshots_delayed/, slowDisk],
   [/^(pd_)?gc_|^store_pin/, 'If old versions pile up, karst ctl gc shows what is blocking GC.'],
   [/resolved_ts|^txn_(regions|watch)/, 'If watchers or stale reads lag, karst ctl resolved shows the cause.'],
+  [/^txn_delayed_/, 'It grows with the transactional write load, and needs no action.'],
   [/^txn_/, 'If it stays high, karst ctl lock lists the keys and transactions.'],
   [/^pd_tso_clock/, 'If it is not 0, check the time synchronisation of the machines.'],
   [/^pd_(is_leader|has_lease|members|raft_|region_sync|stores_locked)/, 'If members disagree or lag, run karst ctl member.'],

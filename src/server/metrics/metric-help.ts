@@ -46,6 +46,8 @@ const sentences: Readonly<Record<string, string>> = {
   coprocessor_long_tasks_total: 'Push-down requests that exceeded the budget of the short lane and ran at low priority.',
   coprocessor_worker_crashes_total: 'Worker threads that died, or were replaced because a cancelled task did not stop.',
   txn_errors_total: 'Responses that reported a lock, conflict or deadlock to a transaction, by the kind of their first error.',
+  txn_delayed_commits_total: 'Commit requests that were delayed to share a Raft entry, because no client was waiting for them.',
+  txn_delayed_commit_groups_total: 'Commands that each ran the delayed commits of one region.',
   txn_lock_waiters: 'Requests waiting for a lock held by another transaction.',
   txn_oldest_blocker_seconds: 'Age of the oldest transaction that blocks another one on this store.',
   pd_gc_hold_unmoved_seconds: 'The longest time that a GC hold without a time limit has not moved; 0 when there is none.',

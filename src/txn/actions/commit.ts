@@ -6,6 +6,7 @@ import type { CommitRequest } from '../../mvcc/commands.js'
 import type { KeyView } from '../../mvcc/key-view.js'
 import { LockType, writeTypeOf } from '../../mvcc/lock.js'
 import type { Lock } from '../../mvcc/lock.js'
+import type { KeyRead } from '../../mvcc/prefetch.js'
 import { newWrite } from '../../mvcc/write.js'
 import type { Changes } from './changes.js'
 import { readLock } from './decide.js'
@@ -21,6 +22,27 @@ export const commit: Action<CommitRequest, undefined> = {
     for (const view of views) {
       const error = commitKey(view, startTs, commitTs, changes)
       if (error !== undefined) return err([error])
+    }
+    return ok(undefined)
+  },
+}
+
+/** Several commits of one region as one command. If one fails, none is written. */
+export const commitAll: Action<readonly CommitRequest[], undefined> = {
+  name: 'commit',
+  reads(requests) {
+    const reads: KeyRead[] = []
+    for (const { keys, startTs } of requests) for (const key of keys) reads.push(readLock(key, startTs))
+    return reads
+  },
+  latestTs: requests => requests.reduce((latest, request) => laterTs(latest, commit.latestTs(request)), tsZero),
+  run(requests, views, changes) {
+    let at = 0
+    for (const { keys, startTs, commitTs } of requests) {
+      for (const end = at + keys.length; at < end; at++) {
+        const error = commitKey(views[at]!, startTs, commitTs, changes)
+        if (error !== undefined) return err([error])
+      }
     }
     return ok(undefined)
   },

@@ -40,6 +40,9 @@ export class LockWaits {
   readonly #ended = new Map<string, { readonly sinceMs: number; readonly atMs: number }>()
   #count = 0
 
+  /** Called when a request has begun to wait. */
+  onWait: (waiter: Waiter) => void = () => {}
+
   constructor(env: Env) { this.#env = env }
 
   get count(): number { return this.#count }
@@ -66,15 +69,15 @@ export class LockWaits {
     if (inRegion === undefined) this.#inRegions.set(waiter.regionId, new Map([[waiter, place]]))
     else inRegion.set(waiter, place)
     const key = textKey(waiter.lock.key)
-    const queue = this.#queues.get(key)
-    if (queue === undefined) {
-      this.#queues.set(key, [waiter])
-      return
-    }
+    const queue = this.#queues.get(key) ?? []
+    if (queue.length === 0) this.#queues.set(key, queue)
     let at = queue.length
     while (at > 0 && queue[at - 1]!.startTs > waiter.startTs) at--
     queue.splice(at, 0, waiter)
+    this.onWait(waiter)
   }
+
+  has(key: Uint8Array): boolean { return this.#count > 0 && this.#queues.has(textKey(key)) }
 
   /** Wakes the key's first waiter, because the lock was released or the previously woken waiter did not take it. */
   next(key: Uint8Array): void {

@@ -43,6 +43,8 @@ export class ReadWaits {
     })
   }
 
+  has(key: Uint8Array): boolean { return this.#count > 0 && this.#byKey.has(textKey(key)) }
+
   onReleased(key: Uint8Array): void {
     if (this.#count > 0) for (const wake of this.#byKey.get(textKey(key)) ?? []) wake()
   }

@@ -38,7 +38,7 @@ const againMs = 50
 /** Each sweep sends expired polls the current resolved timestamp, and drops the change logs of regions that are no longer watched. */
 const sweepMs = 100
 const idleMs = 10_000
-const waitMsMax = 30_000
+export const waitMsMax = 30_000
 /** Watchers are shown the locks of transactions older than this, to resolve or push them: their clients may be gone. */
 const heldMsMin = 1_500
 /** Limits on the blocking locks in one response. */
