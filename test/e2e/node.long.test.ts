@@ -94,6 +94,11 @@ t.test('SIGTERM moves leaders to other nodes, and a removed store is not replace
   t.equal((await karst(['ctl', 'store', 'remove', `${removed.storeId}`, '--wait', '--pd', cluster.pdAddress])).code, 0)
   await again.until('one store', stores => stores.length === 1)
   t.same([existsSync(`${removed.dataDir}/STORE.json`), (await pd.getStores()).length], [true, 4], 'its folder is kept')
+
+  const spare = await cluster.node(['--data-dir', 'spare', '--stores', '1', ...anyPort])
+  await karst(['ctl', 'store', 'remove', `${spare.stores[0]!.storeId}`, '--wait', '--pd', cluster.pdAddress])
+  t.equal((await spare.ended).code, 1)
+  t.match(await cluster.refused(['--data-dir', 'spare', '--stores', '1']), { code: 1, err: 'all stores of this node were removed' })
 })
 
 t.test('a store\'s folder is adopted, a copy is refused, and `karst store` opens the folder again', async t => {
