@@ -7,7 +7,7 @@ import { tlsSettings } from '../../server/config/security-fields.js'
 import { measureBusyTime } from '../../server/process/busy-clock.js'
 import { yieldOnSharedCores } from '../../server/process/shared-cores.js'
 import {
-  collectWhileBusy, collectYoungGarbageInline, growHeapAs, optimizeEarly, shrinkHeapWhenIdle,
+  collectWhileBusy, collectYoungGarbageInline, growHeapAs, keepOptimizedCode, shrinkHeapWhenIdle,
 } from '../../server/process/v8-tuning.js'
 import type { NodeLink } from '../../server/node/node-link.js'
 import { addNodeOptions, liveConfig, readNodeOptions } from './node-options.js'
@@ -75,7 +75,7 @@ async function run(values: ConfigValues, config: LiveConfig, options: NodeOption
   shrinkHeapWhenIdle()
   collectWhileBusy()
   collectYoungGarbageInline()
-  optimizeEarly()
+  keepOptimizedCode()
   yieldOnSharedCores()
   measureBusyTime()
   return await runNode({

@@ -12,12 +12,9 @@ const growingPercent = {
 /** Affects the whole process. */
 export function growHeapAs(role: keyof typeof growingPercent): void { setFlagsFromString(`--heap-growing-percent=${growingPercent[role]}`) }
 
-/**
- * Node 20 lacks the middle tier of later versions, so a function is several times slower until it is optimized. This optimizes after a
- * third of the usual calls, and keeps the code when a collection finds no instance of a short-lived class. For the whole process.
- */
-export function optimizeEarly(): void {
-  if (process.versions.node.startsWith('20.')) setFlagsFromString('--interrupt-budget=20000 --retain-maps-for-n-gc=1000')
+/** Keeps optimized code when a collection finds no instance of a short-lived class. For the whole process, on Node 20. */
+export function keepOptimizedCode(): void {
+  if (process.versions.node.startsWith('20.')) setFlagsFromString('--retain-maps-for-n-gc=1000')
 }
 
 /**
