@@ -1,6 +1,7 @@
 /** The JSON that PD serves under /dashboard/api/ to the web page and `karst top`. Absolute times are Unix ms on PD's timestamp clock. */
 import type { Waterfall } from '../common/request-trace.js'
 import type { Measure } from '../common/traffic.js'
+import type { NodeStatus } from '../pd/core/node-status.js'
 import type { Explanation, HotRegion, OperatorRecord, SchedulerStatus, StoreStatus } from '../wire/schedule-messages.js'
 
 export const apiPrefix = '/dashboard/api/'
@@ -113,6 +114,8 @@ export interface Overview {
   readonly underReplicatedRegions: number
   readonly members: readonly MemberRow[]
   readonly stores: readonly StoreRow[]
+  /** Absent if no store belongs to a `karst node`, or the PD leader runs an older release. */
+  readonly nodes?: readonly NodeStatus[]
   /** Absent if the PD leader runs an older release. */
   readonly zoneLinks?: readonly ZoneLinkRow[]
   readonly latest: Reading

@@ -73,5 +73,44 @@ export function uptimeText(ms: number): string {
 const troubleOf = ({ condition, state }: StoreRow): number => condition !== 'up' ? 2 : state !== 'serving' ? 1 : 0
 
 /** Sorts stores with problems first, so that they are shown when the list is cut short. */
-export const troubledFirst = (stores: readonly StoreRow[]): StoreRow[] =>
+export const troubledFirst = <Row extends StoreRow>(stores: readonly Row[]): Row[] =>
   [...stores].sort((left, right) => troubleOf(right) - troubleOf(left))
+
+/** A node with the sums of its stores. Leaders, rates and disk space count only the stores that respond. */
+export interface NodeRow {
+  readonly name: string
+  /** The condition of all its stores if they agree, or else `degraded`; `maintenance` or `removing` instead of `up`. */
+  readonly condition: string
+  readonly stores: readonly StoreRow[]
+  readonly storesUp: number
+  readonly leaders: number
+  readonly regions: number
+  readonly regionBytes: number
+  readonly served: StoreRow['served']
+  readonly capacityBytes: number
+  readonly availableBytes: number
+}
+
+/** In the order of their names; empty for a cluster of plain stores. */
+export function nodeRows(overview: Overview): NodeRow[] {
+  const byId = new Map<number, StoreRow>(overview.stores.map(store => [store.storeId, store]))
+  return (overview.nodes ?? []).map(({ name, state, storeIds, regions, regionBytes }) => {
+    const stores = storeIds.flatMap(id => byId.get(id) ?? [])
+    const responding = stores.filter(store => !isSilent(store))
+    const sum = (of: (store: StoreRow) => number): number => responding.reduce((total, store) => total + of(store), 0)
+    const [first = 'up', ...others] = new Set(stores.map(store => store.condition))
+    const condition = responding.length > 0 && others.length > 0 ? 'degraded' : first === 'up' && state !== 'serving' ? state : first
+    return {
+      name, condition, stores, storesUp: responding.length, leaders: sum(store => leadersOf(overview, store)), regions, regionBytes,
+      served: responding.some(store => store.served !== null)
+        ? { ok: sum(store => store.served?.ok ?? 0), failed: sum(store => store.served?.failed ?? 0) } : null,
+      capacityBytes: sum(store => store.capacityBytes), availableBytes: sum(store => store.availableBytes),
+    }
+  }).sort((left, right) => left.name.localeCompare(right.name, 'en', { numeric: true }))
+}
+
+/** Orders stores by node, and gives each the name of its node: '' in a cluster of plain stores. */
+export function storesByNode(overview: Overview): (StoreRow & { readonly node: string })[] {
+  if (overview.nodes === undefined) return overview.stores.map(store => ({ ...store, node: '' }))
+  return nodeRows(overview).flatMap(({ name, stores }) => stores.map(store => ({ ...store, node: name })))
+}

@@ -1,3 +1,4 @@
+import { nodeStatuses } from '../pd/core/node-status.js'
 import { noteOf, recordOf } from '../pd/core/operator-history.js'
 import type { Leadership } from '../pd/leadership.js'
 import { hotRegions, schedulingStatus } from '../pd/scheduling/schedule-views.js'
@@ -35,6 +36,7 @@ export function overviewOf(port: DashboardPort, survey: Survey): Omit<Overview, 
     problems: [...silent, ...health.problems.map(one => one.text)].slice(0, rowsMax), problemCount: silent.length + health.problemCount,
     causes: causesOf({ health, availability, stores, members }), unavailableRegions: availability.unavailable,
     underReplicatedRegions: availability.underReplicated, members, stores, hottest: hottest(leadership, silentStores),
+    ...(leadership.nodes.hasIds && { nodes: nodeStatuses(leadership.nodes.all, scheduling, health.stores) }),
     schedulers: scheduling.schedulers, operatorsRunning: operators.size, operators: operatorsOf(leadership),
     zoneLinks: survey.zoneTraffic.rows, storesAsked: survey.storesAsked, lockWaits: top(survey.lockWaits, one => one.waiting),
     transactions: oldestTransactions(survey, health.stores.filter(one => !silentStores.has(one.storeId))),

@@ -131,7 +131,8 @@ export class Health {
       const stats = liveness.statsOf(storeId) ?? neverHeard(storeId)
       stores.push({
         storeId, liveness: liveness.of(storeId, nowMs), silentMs: Math.round(liveness.silentMs(storeId, nowMs)),
-        isLowSpace: isLowSpace(stats, tree.countsOf(storeId).regions, config), clockAheadMs: liveness.clockAheadMs(storeId), stats,
+        isLowSpace: isLowSpace(this.#port.state().nodes.spaceOf(storeId, stats), tree.countsOf(storeId).regions, config),
+        clockAheadMs: liveness.clockAheadMs(storeId), stats,
       })
     }
     return stores

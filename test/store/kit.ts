@@ -13,7 +13,7 @@ import { garbageOf, versionRules, versionsAt } from '../../src/mvcc/gc.js'
 import { rawExpiring, storedLength, writeStored } from '../../src/rawkv/codec.js'
 import { casOperandLength, rawEvaluator, writeCasOperand } from '../../src/rawkv/evaluator.js'
 import { ApplyOp } from '../../src/store/api.js'
-import type { ApplyEvaluator, StoreApi, StoreConfig, StorePd } from '../../src/store/api.js'
+import type { ApplyEvaluator, StoreApi, StoreConfig, StorePd, Topology } from '../../src/store/api.js'
 import { defaultStoreConfig } from '../../src/store/config.js'
 import { createStore } from '../../src/store/store.js'
 import type { CallOptions, CallResult, RpcChannel } from '../../src/transport/api.js'
@@ -81,6 +81,8 @@ export class StoreCluster implements Pick<StorePd, 'askSplit'> {
   evaluatorOf: (machine: Machine) => ApplyEvaluator = () => rawEvaluator
   validateBoundary: ((key: Uint8Array) => string | undefined) | undefined
   boundaryOf: (row: Uint8Array) => Uint8Array | undefined = row => row
+  /** For the stores that start from now on. */
+  topology: Topology | undefined
   nextId = 1_000
   /** What is on in the cluster. */
   features = ownFeatures
@@ -122,7 +124,7 @@ export class StoreCluster implements Pick<StorePd, 'askSplit'> {
       evaluator: this.evaluatorOf(machine), expiring: rawExpiring, versions: { versionsAt, garbageOf },
       config: { ...defaultStoreConfig, ...small, ...this.config }, pd: this.#pd(machine),
       links: { send: (to, envelope) => this.#send(machine.id, to, envelope), flush: () => {} },
-      bulkChannel: to => this.#channel(machine, to),
+      bulkChannel: to => this.#channel(machine, to), ...(this.topology && { topology: this.topology }),
       onFatal: error => { this.fatal.push(`store ${machine.id}: ${error.stack ?? error.message}`) },
       diskSpace: () => ({ capacityBytes: 1e9, availableBytes: this.availableBytes }),
       validateBoundary: key => this.validateBoundary?.(key), boundaryOf: row => this.boundaryOf(row),

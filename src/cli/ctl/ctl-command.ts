@@ -1,5 +1,6 @@
 import type { Command } from 'commander'
 import { physicalOf, storeId } from '../../common/ids.js'
+import { diskLabel } from '../../common/nodes.js'
 import type { StoreMeta } from '../../wire/messages.js'
 import { addressesOption, durationOption } from '../arguments.js'
 import { allRegions, idOption, mustStore, onCluster } from './ctl-cluster.js'
@@ -8,6 +9,7 @@ import { addConfig } from './ctl-config.js'
 import { addGc } from './ctl-gc.js'
 import { addOperators } from './ctl-operator.js'
 import { addMembers } from './ctl-member.js'
+import { addNodes } from './ctl-node.js'
 import { addPlacement, addStoreLabels } from './ctl-placement.js'
 import { addRecoverPd } from './ctl-recover-pd.js'
 import { addLock } from './ctl-lock.js'
@@ -25,6 +27,9 @@ import { timeoutHelp } from '../time-limit.js'
 const help = `
 Examples:
   karst ctl status                                  check the cluster's health
+  karst ctl node                                    list nodes with their stores, load and disk space
+  karst ctl node maintenance db-2                   move all leaders off a node until it is safe to stop; undo it with --end
+  karst ctl node remove db-2 --wait                 drain all stores of a node
   karst ctl store                                   list stores with their leader and region counts
   karst ctl region                                  list regions, leaders and replicas
   karst ctl region --key hello                      find the region of a key
@@ -75,6 +80,7 @@ Exit codes: 0 success, 1 rejected, not found or unhealthy (status), 2 usage erro
 export function register(program: Command): void {
   const ctl = program.command('ctl').description('inspect and manage a cluster').addHelpText('after', help)
   addStatus(ctl)
+  addNodes(ctl)
   addStores(ctl)
   addRegions(ctl)
   addMembers(ctl)
@@ -112,7 +118,7 @@ const storeJson = (store: StoreMeta): Record<string, unknown> => ({
 })
 
 const labelsText = (labels: Readonly<Record<string, string>>): string =>
-  Object.entries(labels).map(([name, value]) => `${name}=${value}`).join(',')
+  Object.entries(labels).filter(([name]) => name !== diskLabel).map(([name, value]) => `${name}=${value}`).join(',')
 
 function addStores(ctl: Command): void {
   const store = ctl.command('store').description('list all stores, or show one').argument('[id]', 'store id', idOption)

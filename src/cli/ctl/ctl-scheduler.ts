@@ -40,7 +40,8 @@ export function addScheduling(ctl: Command): void {
       })
     })
   }
-  ctl.command('explain <subject> <name...>').description('explain PD\'s scheduling decisions for: region ID, store ID or scheduler NAME')
+  ctl.command('explain <subject> <name...>')
+    .description('explain PD\'s scheduling decisions for: region ID, store ID, node NAME or scheduler NAME')
     .action(explain)
   ctl.command('hot [kind]').description('list the busiest regions; pass "read" or "write" to rank by one kind of load')
     .option('--limit <count>', 'maximum number of regions', integerOption(1, 1_000), 20).action(hot)
@@ -60,7 +61,7 @@ async function explain(subject: string, words: readonly string[], _given: unknow
     const explanation = await pd.explain(subject, nameOf(words))
     if (options.json) return printJson(explanation)
     for (const fact of explanation.facts) printLine(fact)
-    for (const obstacle of explanation.obstacles) printLine(`blocks removal: ${obstacle}`)
+    for (const obstacle of explanation.obstacles) printLine(`blocks ${subject === 'node-stop' ? 'a stop' : 'removal'}: ${obstacle}`)
     if (explanation.decisions.length > 0) printLine('\ndecisions')
     for (const { scheduler, msAgo, text, rejected } of explanation.decisions) {
       printLine(`  ${agoText(msAgo)}, ${scheduler}: ${text}`)

@@ -1,6 +1,7 @@
 import type { Command } from 'commander'
 import { addressOf } from '../../client/pd-leader.js'
 import { PdRefusedError, PdUnavailableError } from '../../pd/api.js'
+import { Nodes } from '../../pd/core/nodes.js'
 import type { Connection } from '../../server/connection.js'
 import { attemptOf } from '../../transport/api.js'
 import type { ClusterHealth, GcStatus, Member, StoreMeta } from '../../wire/messages.js'
@@ -40,15 +41,17 @@ export function addStatus(ctl: Command): void {
           ...known?.scheduling?.isPaused ? [pausedProblem] : [],
           ...await laggingReplicas(connection, stores.filter(store => !silent.includes(store))), ...known?.health.problems ?? [],
         ]
+        const nodes = new Nodes(stores)
         const view = {
           isWell: problems.length === 0, clusterId: connection.pd.clusterId.toString(), members, stores: stores.length,
           storesWithoutAnswer: silent.map(store => store.storeId), health: known?.health ?? null,
           pdLeader: members.find(member => member.isLeader)?.name ?? null, regions: known?.health.regions ?? null,
           regionsWithoutLeader: known?.health.withoutLeader ?? null, gc: gcView(known?.gc), scheduling: schedulingView(known?.scheduling),
           problems, problemCount: problems.length + (known === undefined ? 0 : known.health.problemCount - known.health.problems.length),
+          nodes: nodes.all.length, warnings: nodeWarnings(nodes),
         }
         if (options.json) printJson(view)
-        else print(view, stores, new Set(view.storesWithoutAnswer))
+        else print(view, nodes, new Set(view.storesWithoutAnswer))
         if (!view.isWell) process.exitCode = exitCodes.failed
       })
     })
@@ -145,6 +148,9 @@ const storeProblems = (silent: readonly StoreMeta[], failures: ReadonlyMap<numbe
     text: `store ${storeId} does not respond at ${address}${tlsCause([failures.get(storeId) ?? ''])}`,
   }))
 
+const nodeWarnings = ({ warning }: Nodes): readonly Problem[] =>
+  warning === undefined ? [] : [{ kind: 'too-few-nodes', subject: 0, text: warning }]
+
 const pausedProblem: Problem = {
   kind: 'scheduling-paused', subject: 0,
   text: 'all scheduling is paused, so lost replicas are not replaced. To resume it, run: karst ctl scheduler resume all',
@@ -189,19 +195,28 @@ interface View {
   readonly scheduling: SchedulingView | null
   readonly problems: readonly Problem[]
   readonly problemCount: number
+  /** Risks that do not make the cluster unhealthy. */
+  readonly warnings: readonly Problem[]
 }
 
-function print(view: View, stores: readonly StoreMeta[], silent: ReadonlySet<number>): void {
-  const { members, health, problems } = view
+function storeRows({ all, hasIds }: Nodes, silent: ReadonlySet<number>): readonly string[][] {
+  const text = (stores: readonly StoreMeta[]): string => stores.map(store => `${store.storeId} ${stateText(store, silent)}`).join(', ')
+  if (!hasIds) return [['stores', text(all.flatMap(node => node.stores))]]
+  return all.map(({ name, stores }) => [`node ${name}`, `stores ${text(stores)}`])
+}
+
+function print(view: View, nodes: Nodes, silent: ReadonlySet<number>): void {
+  const { members, health, problems, warnings } = view
   const leader = members.find(member => member.isLeader)?.name ?? 'none'
   printTable(['cluster', view.clusterId], [
     ['PD', `${members.length} ${members.length === 1 ? 'member' : 'members'}, leader ${leader}`],
-    ['stores', stores.map(store => `${store.storeId} ${stateText(store, silent)}`).join(', ')],
+    ...storeRows(nodes, silent),
     ['regions', health === null ? 'not known' : regionsText(health)],
     ...schedulingRows(view.scheduling), ...gcRows(view.gc),
   ])
-  if (problems.length === 0) return
+  if (problems.length + warnings.length === 0) return
   printLine('')
+  for (const { text } of warnings) printAdvice(`warning: ${text}`)
   for (const { text } of problems) printAdvice(`! ${text}`)
   if (view.problemCount > problems.length) printLine(`! and ${view.problemCount - problems.length} more`)
 }

@@ -84,7 +84,7 @@ async function remove(id: number, { wait }: { readonly wait?: true }, command: C
 }
 
 /** Waits until PD knows all regions. Until then, an empty list of obstacles proves nothing. */
-async function untilKnown(pd: PdClient): Promise<void> {
+export async function untilKnown(pd: PdClient): Promise<void> {
   for (let looks = 0; ; looks++) {
     const { unknown } = await pd.getScheduling()
     if (unknown === '') return
@@ -93,7 +93,7 @@ async function untilKnown(pd: PdClient): Promise<void> {
   }
 }
 
-async function untilRemoved(pd: PdClient, id: number, tell: (line: string) => void): Promise<void> {
+export async function untilRemoved(pd: PdClient, id: number, tell: (line: string) => void): Promise<void> {
   for (let [stuckLooks, before] = [0, -1]; ; await pause(lookMs, `store ${id} is still being emptied`)) {
     const status = await statusOf(pd, id)
     if (status.state === 'removed') return

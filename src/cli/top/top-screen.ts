@@ -1,7 +1,7 @@
 import type { KeyLabel, Overview, RangeLabel, StoreRow } from '../../dashboard/api.js'
 import {
-  agoText, bytesText, clipped, countText, durationText, isSilent, labelText, leadersOf, movingText, plural, printable, rangeText,
-  stagesText, troubledFirst, verdictOf, withNewerFields,
+  agoText, bytesText, clipped, countText, durationText, isSilent, labelText, leadersOf, movingText, nodeRows, plural, printable,
+  rangeText, stagesText, storesByNode, troubledFirst, verdictOf, withNewerFields,
 } from '../../dashboard/format.js'
 import { respelled } from '../../dashboard/key-label.js'
 import { showKey } from '../bytes-text.js'
@@ -27,9 +27,19 @@ const storeCells = (one: StoreRow, leaders: number): Cells => isSilent(one) ? ['
   one.capacityBytes === 0 ? '–' : bytesText(one.availableBytes), movingText(one),
 ]
 
-const sectionsOf = (overview: Overview, { stores, hottest, slowest, lockWaits } = overview): readonly Section[] => [{
+const nodeSections = (overview: Overview): readonly Section[] => overview.nodes === undefined ? [] : [{
+  title: 'NODES', head: ['condition', 'stores up', 'leaders', 'regions', 'ok/s', 'fail/s', 'data', 'free'],
+  rows: nodeRows(overview).sort((left, right) => Number(left.condition === 'up') - Number(right.condition === 'up')).map(one => [
+    one.name, one.condition, `${one.storesUp}/${one.stores.length}`, one.storesUp === 0 ? '–' : one.leaders, one.regions,
+    countText(one.served?.ok), countText(one.served?.failed), bytesText(one.regionBytes),
+    one.capacityBytes === 0 ? '–' : bytesText(one.availableBytes),
+  ]),
+}]
+
+const sectionsOf = (overview: Overview, { hottest, slowest, lockWaits } = overview): readonly Section[] => [...nodeSections(overview), {
   title: 'STORES', head: ['condition', 'leaders', 'regions', 'ok/s', 'fail/s', 'slow', 'data', 'free', 'moving'],
-  rows: troubledFirst(stores).map(one => [`store ${one.storeId}`, one.condition, ...storeCells(one, leadersOf(overview, one))]),
+  rows: troubledFirst(storesByNode(overview)).map(one =>
+    [`${one.node} store ${one.storeId}`.trimStart(), one.condition, ...storeCells(one, leadersOf(overview, one))]),
 }, {
   title: 'HOTTEST', head: ['on', 'reads/s', 'writes/s', 'keys'],
   rows: hottest.map(one => [`region ${one.regionId}`, `store ${one.storeId}`, countText(one.reads), countText(one.writes), rangeCell(one)]),
@@ -46,7 +56,8 @@ const clockText = (ms: number): string => new Date(ms).toTimeString().substring(
 
 function headOf(overview: Overview): string[] {
   const { atMs, members, stores, regions, operatorsRunning, latest, causes, unavailableRegions, underReplicatedRegions } = overview
-  const counts = [plural(stores.length, 'store'), plural(regions, 'region'), plural(operatorsRunning, 'operator')]
+  const nodes = overview.nodes === undefined ? [] : [plural(overview.nodes.length, 'node')]
+  const counts = [...nodes, plural(stores.length, 'store'), plural(regions, 'region'), plural(operatorsRunning, 'operator')]
   const rates = (ok: number | null, failed: number | null): string => `${countText(ok)} ok/s, ${countText(failed)} failed/s`
   const more = causes.length > causesMax ? `; ${plural(causes.length - causesMax, 'more problem')} not shown` : ''
   return [

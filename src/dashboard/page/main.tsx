@@ -14,7 +14,7 @@ import { Regions } from './regions.js'
 import { useRoute } from './route.js'
 import { Search } from './search.js'
 import { Summary } from './summary.js'
-import { Locks, Operators, Slowest, Stores } from './tables.js'
+import { Locks, Nodes, Operators, Slowest, Stores } from './tables.js'
 import { Topology } from './topology.js'
 import { CutZones, Zones, zonesOf } from './zones.js'
 
@@ -79,7 +79,7 @@ function Panels({ isStale, ...shown }: Pick<Page, 'overview' | 'isDark' | 'secon
     <PageContext.Provider value={{ ...shown, playground: playground ?? null, explain, act }}>
       {role !== undefined ? <NodePage key={path} role={role as 'store' | 'pd'} name={name} /> : <>
         <Summary /><Heat /><Hottest /><Topology /><Events /><Zones /><Search /><Regions />
-        <Charts /><Stores /><Operators /><Locks /><Slowest />
+        <Charts /><Nodes /><Stores /><Operators /><Locks /><Slowest />
       </>}
       {subject && !isStale && <Explanation key={route.query.get('explain')} {...subject} />}
       {acted.refusal !== '' &&

@@ -1,16 +1,39 @@
 /** The panels that are lists. */
 import { useState } from 'preact/hooks'
 import { stageNames } from '../../common/request-trace.js'
-import type { SlowRow } from '../api.js'
+import type { Disk, SlowRow } from '../api.js'
 import {
-  agoText, bytesText, countText, durationText, isSilent, leadersOf, movingText, printable, stagesText, troubledFirst, uptimeText,
+  agoText, bytesText, countText, durationText, isSilent, leadersOf, movingText, nodeRows, printable, stagesText, storesByNode,
+  troubledFirst, uptimeText,
 } from '../format.js'
 import { Badge, Bar, colourAt, Keys, Link, Panel, Table, usePage } from './parts.js'
 
 const storesShownMax = 50
 
+const DiskUse = ({ capacityBytes, availableBytes }: Disk) => capacityBytes === 0 ? <>–</>
+  : <><Bar share={1 - availableBytes / capacityBytes} />{bytesText(availableBytes)} free of {bytesText(capacityBytes)}</>
+
+export function Nodes() {
+  const { overview } = usePage()
+  return overview.nodes === undefined ? null : (
+    <Panel id="nodes" title="Nodes"
+      help={'Hosts, with the sums of their stores. Once a cluster has had three nodes, each holds at most one voter of a region. '
+        + 'A disk that several stores use is divided among them.'}>
+      <Table label="Nodes" empty="No node has joined yet."
+        head={['Node', 'Condition', '#Stores up', '#Leaders', '#Regions', '#Data', '#Successful/s', '#Failed/s', 'Disk']}
+        rows={nodeRows(overview).map(one => [
+          printable(one.name), <Badge word={one.condition} />, `${one.storesUp} of ${one.stores.length}`,
+          one.storesUp === 0 ? '–' : one.leaders, one.regions, bytesText(one.regionBytes), countText(one.served?.ok),
+          countText(one.served?.failed), <DiskUse {...one} />,
+        ])} />
+    </Panel>
+  )
+}
+
 export function Stores() {
-  const { overview, overview: { stores } } = usePage()
+  const { overview } = usePage()
+  const stores = storesByNode(overview)
+  const ifNodes = (cell: string): string[] => overview.nodes === undefined ? [] : [cell]
   const [isAll, setAll] = useState(false)
   const shown = isAll || stores.length <= storesShownMax ? stores : troubledFirst(stores).slice(0, storesShownMax)
   return (
@@ -18,15 +41,14 @@ export function Stores() {
       help={'Stores as of their last heartbeat. The slow score compares disk latency with the other stores; at 100 PD evicts the '
         + 'leaders. A store that is being filled or drained shows its progress. Click a store for its page.'}>
       <Table label="Stores" empty="No store has joined yet."
-        head={['Store', 'Condition', 'Address', '#Leaders', '#Regions', '#Data', '#Successful/s', '#Failed/s', '#Slow score', 'Disk',
-          'Progress']}
+        head={[...ifNodes('Node'), 'Store', 'Condition', 'Address', '#Leaders', '#Regions', '#Data', '#Successful/s', '#Failed/s',
+          '#Slow score', 'Disk', 'Progress']}
         rows={shown.map(one => [
+          ...ifNodes(printable(one.node)),
           <Link subject="store" name={one.storeId} />, <Badge word={one.condition} />, printable(one.address),
           isSilent(one) ? '–' : leadersOf(overview, one), one.regions, bytesText(one.regionBytes), countText(one.served?.ok),
           countText(one.served?.failed), !isSilent(one) && one.slowScore || '–',
-          isSilent(one) ? `last heartbeat ${uptimeText(one.silentMs)} ago` : one.capacityBytes === 0 ? '–' : <>
-            <Bar share={1 - one.availableBytes / one.capacityBytes} />{bytesText(one.availableBytes)} free of {bytesText(one.capacityBytes)}
-          </>,
+          isSilent(one) ? `last heartbeat ${uptimeText(one.silentMs)} ago` : <DiskUse {...one} />,
           <>{one.progress && <Bar share={one.progress.percent / 100} />}{movingText(isSilent(one) ? { ...one, snapshots: 0 } : one)}</>,
         ])} />
     </Panel>

@@ -1,9 +1,9 @@
 import { useState } from 'preact/hooks'
 import type { Action, Fault, StoreRow } from '../api.js'
-import { isSilent, leadersOf, plural, printable } from '../format.js'
+import { isSilent, leadersOf, nodeRows, plural, printable } from '../format.js'
 import { Badge, Bar, colourOf, Link, Panel, toneOf, usePage } from './parts.js'
 
-const help = 'PD members, and stores by zone and host label. Each has its own page. "No answer" means that the last probe failed. PD marks '
+const help = 'PD members, and stores by zone and node. Each has its own page. "No answer" means that the last probe failed. PD marks '
   + 'a store disconnected when its heartbeats stop, and replaces its replicas once it is down. Playground buttons inject real faults.'
 
 /** More stores are shown by name alone. */
@@ -19,7 +19,9 @@ function grouped(stores: readonly StoreRow[], by: (store: StoreRow) => string): 
 }
 
 export function Topology() {
-  const { overview: { members, stores }, route } = usePage()
+  const { overview, overview: { members, stores }, route } = usePage()
+  const nodes = new Map(nodeRows(overview).flatMap(node => node.stores.map(store => [store, node])))
+  const hostOf = (store: StoreRow): string => nodes.get(store)?.name ?? store.labels.host ?? store.address.replace(/:\d+$/, '')
   return (
     <Panel id="topology" title="Topology" help={help} width="wide">
       <ul class="members">
@@ -31,8 +33,8 @@ export function Topology() {
       <div class={stores.length > cardsMax ? 'zones many' : 'zones'}>
         {grouped(stores, store => store.labels.zone ?? '').map(([zone, inZone]) => <div class="zone" key={zone}>
           <h3>{zone === '' ? 'no zone' : `zone ${printable(zone)}`}</h3>
-          {grouped(inZone, store => store.labels.host ?? store.address.replace(/:\d+$/, '')).map(([host, onHost]) => <div class="host">
-            <h4>{printable(host)}</h4>
+          {grouped(inZone, hostOf).map(([host, onHost]) => <div class="host">
+            <h4>{printable(host)} {nodes.has(onHost[0]!) && <Badge word={nodes.get(onHost[0]!)!.condition} />}</h4>
             {onHost.map(store => <StoreCard key={store.storeId} store={store} />)}
           </div>)}
         </div>)}

@@ -2,10 +2,11 @@
 import { listText } from '../../common/error-text.js'
 import type { StoreId } from '../../common/ids.js'
 import { labelOf } from '../../common/labels.js'
-import { groupByNode, hasNodeIds, nodeLabel } from '../../common/nodes.js'
+import { diskLabel, groupByNode, hasNodeIds, nodeLabel } from '../../common/nodes.js'
 import { keepsVote } from '../../common/region.js'
 import type { PeerRef } from '../../common/region.js'
 import type { Operator, StoreMeta } from '../../wire/messages.js'
+import type { StoreSpace } from './store-space.js'
 
 /** With this many nodes, a region can survive the loss of any one. */
 export const safeNodesMin = 3
@@ -27,6 +28,8 @@ export class Nodes {
   readonly inService: number
   readonly keepsVotersApart: boolean
   readonly #byStore = new Map<StoreId, NodeView>()
+  /** For each store on a shared disk, the number of stores there. */
+  readonly #onDisk = new Map<StoreId, number>()
 
   /** @param hadThree  the cluster has had `safeNodesMin` nodes before */
   constructor(stores: Iterable<StoreMeta>, hadThree = false) {
@@ -37,12 +40,25 @@ export class Nodes {
     this.keepsVotersApart = hadThree || (this.hasIds && this.inService >= safeNodesMin)
     this.all = groups.map(group => ({ ...group, takesOneVoter: this.keepsVotersApart }))
     for (const node of this.all) for (const { storeId } of node.stores) this.#byStore.set(storeId, node)
+    const disks = new Map<string, StoreId[]>()
+    for (const { storeId, labels } of live) {
+      const disk = labelOf(labels, diskLabel)
+      if (disk !== '') disks.set(disk, [...disks.get(disk) ?? [], storeId])
+    }
+    for (const ids of disks.values()) for (const id of ids.length > 1 ? ids : []) this.#onDisk.set(id, ids.length)
   }
 
   of(store: StoreId): NodeView | undefined { return this.#byStore.get(store) }
 
   /** The stores that fail together with this one, including itself. */
   storesWith(store: StoreId): readonly StoreId[] { return this.of(store)?.stores.map(one => one.storeId) ?? [store] }
+
+  /** Adds to a store's report how many stores share its disk. */
+  spaceOf(store: StoreId, reported: StoreSpace): StoreSpace {
+    const storesOnDisk = this.#onDisk.get(store)
+    const { capacityBytes, availableBytes, reserveBytes, isDiskFull } = reported
+    return storesOnDisk === undefined ? reported : { capacityBytes, availableBytes, reserveBytes, isDiskFull, storesOnDisk }
+  }
 
   /** Finds a node by its name, or by the node id or `host` label of one of its stores. */
   named(name: string): NodeView | undefined {

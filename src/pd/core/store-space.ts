@@ -6,21 +6,24 @@ export interface SpaceConfig {
 }
 
 const gibibyte = 2 ** 30
-/** As in TiKV's PD: a store with fewer regions and more free bytes than this is not low on space, however large its disk is. */
+/** As in TiKV's PD: a store with fewer regions on a disk with more free bytes than this is not low on space, whatever its size. */
 const youngRegionsMax = 30
 const youngBytesMin = 8 * gibibyte
 
 /** The disk figures of a store's heartbeat. A capacity of 0 means unknown. */
-export type StoreSpace = Pick<StoreStats, 'capacityBytes' | 'availableBytes' | 'reserveBytes' | 'isDiskFull'>
+export type StoreSpace = Pick<StoreStats, 'capacityBytes' | 'availableBytes' | 'reserveBytes' | 'isDiskFull'> & {
+  /** The number of stores on its disk, each of which reports an equal share of it. Default: 1. */
+  readonly storesOnDisk?: number
+}
 
 export const noSpaceKnown: StoreSpace = { capacityBytes: 0, availableBytes: 0, reserveBytes: 0, isDiskFull: false }
 
 export function isLowSpace(space: StoreSpace, regions: number, config: SpaceConfig): boolean {
   if (space.isDiskFull) return true
-  const { capacityBytes, availableBytes, reserveBytes } = space
+  const { capacityBytes, availableBytes, reserveBytes, storesOnDisk = 1 } = space
   if (capacityBytes === 0) return false
   if (availableBytes < 2 * reserveBytes) return true
-  if (regions < youngRegionsMax && availableBytes > youngBytesMin) return false
+  if (regions < youngRegionsMax && availableBytes * storesOnDisk > youngBytesMin) return false
   return availableBytes < (1 - config.lowSpaceRatio) * capacityBytes
 }
 

@@ -90,7 +90,7 @@ export class ReplicaScheduler {
       const stats = liveness.statsOf(storeId)
       views.set(storeId, {
         meta, liveness: liveness.of(storeId, nowMs), isBusy: stats?.isBusy ?? false, regions: tree.countsOf(storeId).regions,
-        space: stats ?? noSpaceKnown, node: nodes.of(storeId),
+        space: nodes.spaceOf(storeId, stats ?? noSpaceKnown), node: nodes.of(storeId),
       })
     }
     return views

@@ -6,6 +6,7 @@ import { err, ok } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
 import type { DecisionRecord, Explanation, HotRegion, OperatorRecord, SchedulingStatus, StoreStatus } from '../../wire/schedule-messages.js'
 import type { Coordinator } from './coordinator.js'
+import { nodeStatuses } from '../core/node-status.js'
 import { noNodeText } from '../core/nodes.js'
 import { historyMax, noteOf, recordOf } from '../core/operator-history.js'
 import type { Decision } from '../core/schedule/decisions.js'
@@ -161,12 +162,30 @@ function explainNode({ coordinator, nodes, tree }: Leadership, name: string, sub
   return ok({ facts, obstacles, decisions })
 }
 
+/** The label is `host`, because every series has a `node` label already: the address of the process that serves it. */
+function nodeMetrics({ nodes, health }: Leadership, status: SchedulingStatus): Record<string, number> {
+  if (!nodes.hasIds) return {}
+  const metrics: Record<string, number> = { pd_nodes: nodes.inService }
+  for (const node of nodeStatuses(nodes.all, status, health.stores())) {
+    const host = `host="${node.name.replace(/["\\\p{C}\p{Z}]/gu, '_')}"`
+    const ofNode = {
+      pd_node_stores: node.storeIds.length, pd_node_stores_up: node.storesUp, pd_node_maintenance: Number(node.state === 'maintenance'),
+      pd_node_capacity_bytes: node.capacityBytes, pd_node_available_bytes: node.availableBytes, pd_node_requests_per_second: node.requests,
+      ...(status.unknown === '' && { pd_node_leaders: node.leaders, pd_node_regions: node.regions }),
+    }
+    for (const [name, value] of Object.entries(ofNode)) metrics[`${name}{${host}}`] = value
+    for (const id of node.storeIds) metrics[`pd_store_node{store="${id}",${host}}`] = 1
+  }
+  return metrics
+}
+
 /** For /metrics. Unknown values and removed stores have no series. */
 export function scheduleMetrics(leadership: Leadership): Record<string, number> {
-  const { isPaused, unknown, schedulers, stores } = schedulingStatus(leadership)
+  const status = schedulingStatus(leadership)
+  const { isPaused, unknown, schedulers, stores } = status
   const metrics: Record<string, number> = {
     pd_scheduling_paused: Number(isPaused), pd_scheduling_knows_regions: Number(unknown === ''),
-    pd_regions_to_scatter: leadership.coordinator.scatterer.size,
+    pd_regions_to_scatter: leadership.coordinator.scatterer.size, ...nodeMetrics(leadership, status),
   }
   for (const one of schedulers) {
     metrics[`pd_scheduler_paused{name="${one.name}"}`] = Number(one.isPaused)

@@ -297,6 +297,16 @@ t.test('removal counts only the space that can take the replicas', async t => {
   }
 })
 
+t.test('the stores on one disk are low on space together', async t => {
+  for (const [freeGib, isLow] of [[9, false], [7, true]] as const) {
+    const model = new NodeModel([])
+    for (const store of model.addNode(4, { [diskLabel]: 'd' }, 25 * 1_024 * mib)) store.bytes = (100 - freeGib) / 4 * 1_024 * mib
+    model.run(11_000)
+    t.same(model.pd.leadership.health.stores().map(store => store.isLowSpace), Array(4).fill(isLow))
+    t.equal(model.explain('store', 1).facts.join().includes('short of space'), isLow)
+  }
+})
+
 t.test('a slow node loses all its leaders, even if it has most of the stores; a second one does not', async t => {
   const model = new NodeModel([6, 2, 2])
   model.fillApart(18)

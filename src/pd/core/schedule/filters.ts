@@ -82,9 +82,9 @@ export function transferDelay({ cluster: { config, conditions } }: Round, { stor
 
 /** A store's expected space after the moves since its last report, those in progress, and `bytes` more. */
 export function spaceAfter({ cluster }: Round, { storeId, view: { space }, weight }: StoreSums, bytes: number): StoreSpace {
-  const { capacityBytes, availableBytes, reserveBytes, isDiskFull } = space
+  const { capacityBytes, availableBytes, reserveBytes, isDiskFull, storesOnDisk = 1 } = space
   const coming = weight - cluster.reportedWeight(storeId) + bytes
-  return { capacityBytes, availableBytes: availableBytes - coming, reserveBytes, isDiskFull }
+  return { capacityBytes, availableBytes: availableBytes - coming, reserveBytes, isDiskFull, storesOnDisk }
 }
 
 export function replicaTargetRefusal(round: Round, store: StoreSums, bytes = 0): string | undefined {

@@ -6,6 +6,7 @@ import { explainRegion } from './first-release.js'
 import { mibOf } from './go-json.js'
 import * as hotspots from './hotspots.js'
 import * as members from './members.js'
+import * as nodes from './nodes.js'
 import * as operators from './operators.js'
 import * as labels from './region-labels.js'
 import * as regions from './regions.js'
@@ -34,6 +35,7 @@ const routeOf = (method: Route['method'], role: Route['role']) =>
     ({ method, path, handler, role, follows: 'v8.5', doc, ...more })
 const [get, post, del] = [routeOf('GET', 'anybody'), routeOf('POST', 'admin'), routeOf('DELETE', 'admin')]
 const patch = routeOf('PATCH', 'admin')
+const own = { follows: 'karst' } as const
 const local = { isLocal: true } as const
 
 export const routes: Readonly<Record<string, readonly Route[]>> = {
@@ -56,6 +58,14 @@ export const routes: Readonly<Record<string, readonly Route[]>> = {
     get('gc/safepoint', cluster.safePoints, 'The GC safe point and the service safe points.'),
     del('gc/safepoint/{service}', cluster.removeSafePoint, 'Removes a service safe point.'),
   ],
+  'Nodes': [
+    get('nodes', nodes.list, 'The [nodes](operations.md#nodes), with the sums of their stores.', own),
+    get('node/{name}', nodes.one, 'One node by name, id or `host` label, and whether it is safe to stop.', own),
+    del('node/{name}', nodes.remove, 'Drains all its stores. Fails if they cannot be drained, unless `?force=true`.', own),
+    post('node/{name}/maintenance', nodes.beginMaintenance, 'Evicts its leaders. Fails if it is not safe to stop, unless `?force=true`.',
+      own),
+    del('node/{name}/maintenance', nodes.endMaintenance, 'Lets the node lead regions again.', own),
+  ],
   'Stores': [
     get('stores', stores.list, 'All stores except tombstones. `?state=` selects 0 (up), 1 (offline) or 2 (tombstone).'),
     get('stores/check', stores.check, 'Stores by `?state=`: up, disconnected, down, offline or tombstone.'),
@@ -75,7 +85,7 @@ export const routes: Readonly<Record<string, readonly Route[]>> = {
   'Regions': [
     get('region/id/{id}', regions.byId, 'One region.'),
     get('region/key/{key}', regions.byKey, 'The region that contains a key.'),
-    get('region/explain/{id}', explainRegion, 'A region, its operator, and why it has or lacks one.', { follows: 'karst' }),
+    get('region/explain/{id}', explainRegion, 'A region, its operator, and why it has or lacks one.', own),
     get('regions', regions.all, 'All regions, in key order. `?key=` (hex) and `?limit=` select a page; `count` stays the total.'),
     get('regions/count', regions.count, 'The number of regions.'),
     get('regions/key', regions.scan, 'A page of regions: `?key=&end_key=&limit=` (default 16; -1 for all).'),
@@ -122,7 +132,7 @@ export const routes: Readonly<Record<string, readonly Route[]>> = {
     get('scheduler-config/{name}/list', schedulers.config, 'The stores or key range of a scheduler.'),
     post('scheduler-config/{name}/config', schedulers.addStore, 'Adds `{"store_id"}` to evict-leader or grant-leader.'),
     del('scheduler-config/{name}/delete/{id}', schedulers.remove, 'Removes a store from a scheduler.'),
-    get('explain/{subject}/{name}', schedulers.explain, '`karst ctl explain` for a region, store or scheduler.', { follows: 'karst' }),
+    get('explain/{subject}/{name}', schedulers.explain, '`karst ctl explain` for a region, store, node or scheduler.', own),
   ],
   'Configuration': [
     get('config', config.all, 'The effective cluster settings.'),
