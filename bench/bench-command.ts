@@ -1,9 +1,10 @@
 import { isAbsolute } from 'node:path'
-import type { Command } from 'commander'
+import { Option, type Command } from 'commander'
 import { geoClients, geoRows } from './geo/rows.js'
 import { BenchError } from './harness/figures.js'
 import { parse, type BenchOptions } from './harness/options.js'
 import type { RunContext } from './harness/run-context.js'
+import { scaleOutParts } from './scale-out/rows.js'
 import { targets } from './targets/rows.js'
 import { families, findWorkload, isOf, workloads, type Workload } from './workloads/workloads.js'
 
@@ -87,6 +88,10 @@ geo [ROW...] runs three zones with delays and limited rates between them. It exi
 ${geoRows.map(({ name, situation }) => `  ${name.padEnd(13)} ${situation}`).join('\n')}
 ${geoClients.map(({ name, about }) => `  ${name.padEnd(13)} ${about}`).join('\n')}
 
+scale-out [PART...] compares three nodes of one store with three nodes of four. On a machine of under 40 cores it caps each store's CPU
+time. --records and --in-flight are for each store. It exits with 1 if a row is invalid or misses its ratio, or if an operation fails.
+${scaleOutParts.map(({ name, about }) => `  ${name.padEnd(13)} ${about}`).join('\n')}
+
 Without --pd, the command starts PD and three stores on loopback, and deletes their data at the end.
 Both karst and etcd sync each put on a majority before they acknowledge it.
 
@@ -104,6 +109,7 @@ Examples:
   karst bench targets go-put --pd 10.0.0.1:2379  compare with a running cluster, such as TiKV, through client-go
   karst bench targets go-put --with-tls         the cost of TLS; --with-node PATH compares another Node.js release
   karst bench geo                               geo-replication, in about six minutes
+  karst bench scale-out                         throughput from 3 stores to 12, in about eight minutes
   karst bench failover --vs etcd                kill the leader of each system five times`
 
 /** `karst bench` */
@@ -125,7 +131,9 @@ export function register(program: Command): void {
     .option('--seed <n>', 'random seed for keys and values', parse.seed, 1)
     .option('--client <list>', 'typescript, native, 1 or n (connections); default: all of these. go: client-go over gRPC', parse.client, [])
     .option('--regions <n>', 'split the raw keys into this many regions', parse.regions, 1)
-    .option('--store-cpu <share>', 'hot-spot: limit each store to this fraction of a core', parse.storeCpu)
+    .option('--store-cpu <share>', 'hot-spot, scale-out: limit each store to this fraction of a core', parse.storeCpu)
+    .addOption(new Option('--cap-with <method>', 'scale-out: how to limit the stores; default: cgroup if it is writable, else signals')
+      .choices(['cgroup', 'signals', 'none']))
     .option('--pd <addresses>', 'PD addresses of an existing cluster to measure; for client-go it may be TiKV', parse.address)
     .option('--api <version>', 'TiKV API version that client-go uses with --pd; 2 uses the keyspace DEFAULT', parse.api, 1)
     .option('--keyspace <id>', 'keyspace for the benchmark\'s keys', parse.keyspace, 1_000)
@@ -144,6 +152,7 @@ export function register(program: Command): void {
 
 async function main(names: readonly string[], options: BenchOptions, command: Command): Promise<void> {
   const special = names[0] === 'targets' ? targetsOf(names.slice(1), options, command)
+    : names[0] === 'scale-out' ? scaleOutOf(names.slice(1), options, command)
     : names[0] === 'geo' ? geoOf(names.slice(1), options, command) : specialOf(names, options, command)
   const chosen = special ? [] : workloadsOf(names, command)
   if (options.vs === 'postgres' && special?.name !== 'coprocessor') {
@@ -200,6 +209,15 @@ function geoOf(names: readonly string[], options: BenchOptions, command: Command
   const isChosen = ({ name }: { readonly name: string }): boolean => names.length === 0 || names.includes(name)
   const [rows, clients] = [geoRows.filter(isChosen), geoClients.filter(isChosen)]
   return { name: 'geo', run: async (...of) => await (await import('./geo/run.js')).runGeo(rows, clients, ...of) }
+}
+
+function scaleOutOf(names: readonly string[], options: BenchOptions, command: Command): Omit<Special, 'about'> {
+  const known = scaleOutParts.map(part => part.name)
+  const unknown = names.find(name => !known.includes(name))
+  if (unknown !== undefined) command.error(`error: unknown part ${unknown}; choose from ${known.join(' ')}`, usage)
+  if (options.pd || options.vs !== undefined) command.error('error: scale-out starts its own clusters; remove --pd and --vs', usage)
+  const parts = names.length === 0 ? known : names
+  return { name: 'scale-out', run: async (...of) => await (await import('./scale-out/run.js')).runScaleOut(parts, ...of) }
 }
 
 /** Never resolves. After Ctrl-C the work has some seconds to end by itself; then we leave, and our processes and data with us. */

@@ -23,7 +23,7 @@ const defaults = { seconds: 3, rounds: 3, records: 4_000 }
 /** A store that runs code for the first time has this multiple of its cap. Compiling takes seconds of CPU time, and would stall it. */
 const coldCapFactor = 4
 /** PD needs `seconds` to measure the stores and start to improve a placement. */
-const rest = { seconds: 14, secondsMax: 50 }
+const rest = { seconds: 14, secondsMax: 40 }
 const rampSeconds = 1
 
 export type ScaleOutOptions = BenchOptions & { readonly capWith?: 'cgroup' | 'signals' | 'none' }
@@ -33,13 +33,14 @@ export async function runScaleOut(parts: readonly string[], options: ScaleOutOpt
   const facts = describe(machineFacts(resolve(options.dir)))
   const given = (['seconds', 'rounds', 'records'] as const).filter(name => context.isGiven(name)).map(name => [name, options[name]] as const)
   const run = new ScaleOut({ ...options, ...defaults, ...Object.fromEntries(given) }, context)
+  const { results } = run
   try {
     await run.run(parts)
   } finally {
+    // The parts that have finished are reported even if a later one fails or is interrupted.
+    printSection(sectionOf(results), facts, options, context)
     await run.close()
   }
-  const { results } = run
-  printSection(sectionOf(results), facts, options, context)
   const isStuck = results.growth !== undefined && results.growth.seconds === undefined
   if (results.failed > 0 || isStuck || !results.rows.every(row => verdictOf(row).isMet)) process.exitCode = 1
 }
@@ -78,11 +79,12 @@ class ScaleOut {
       for (const row of measured) results.rows.push({ row, sizes: await this.#compare(row, small, large) })
     }
     if (parts.includes('add-node')) await this.#grow(large, parts.includes('put'))
-    for (const { clients } of this.#clusters) {
-      const { failed, firstError } = await clients.stop()
-      results.failed += failed
-      results.firstError ??= firstError
-    }
+  }
+
+  async #stopLoads(): Promise<void> {
+    const counts = await Promise.all(this.#clusters.map(({ clients }) => clients.stop()))
+    this.results.failed = counts.reduce((sum, { failed }) => sum + failed, 0)
+    this.results.firstError = counts.find(({ failed }) => failed > 0)?.firstError
   }
 
   async close(): Promise<void> {
@@ -159,14 +161,14 @@ class ScaleOut {
       stores: cluster.stores.length, inFlight: this.#job(cluster, row).inFlight, spreadSeconds: spread[cluster === small ? 0 : 1],
       placement: await placementOf(cluster), windows: [],
     }))
-    await both(({ clients }) => clients.stop())
+    await this.#stopLoads()
     await this.#step(`${row.about}: measuring`, async () => {
       for (let round = 0; round < rounds; round++) {
         for (const [at, cluster] of [small, large].entries()) {
           await cluster.clients.start(this.#job(cluster, row))
           await this.#sleep(rampSeconds)
           sizes[at]!.windows.push(await measure(cluster, seconds, this.results.cap?.share, signal))
-          await cluster.clients.stop()
+          await this.#stopLoads()
         }
       }
     })
@@ -188,5 +190,6 @@ class ScaleOut {
       if (!isWarm) this.#pin(pids, cluster.stores.length - pids.length)
       this.#cap(pids, isWarm ? 1 : coldCapFactor)
     }, signal))
+    await this.#stopLoads()
   }
 }
