@@ -22,6 +22,7 @@ const shareOfMachine = 0.04
 const defaults = { seconds: 3, rounds: 3, records: 4_000 }
 /** A store that runs code for the first time has this multiple of its cap. Compiling takes seconds of CPU time, and would stall it. */
 const coldCapFactor = 4
+const coldSecondsMax = 40
 /** PD needs `seconds` to measure the stores and start to improve a placement. */
 const rest = { seconds: 14, secondsMax: 40 }
 const rampSeconds = 1
@@ -131,7 +132,9 @@ class ScaleOut {
     this.#caps?.set(cluster.storePids, undefined)
     if (!hasRecords) await cluster.clients.fill(job)
     this.#cap(cluster.storePids, hasRecords ? 1 : coldCapFactor)
-    const seconds = await spreadLoad(cluster, job, signal)
+    // With the larger caps the machine can be the limit, so that no store is busy enough for PD to continue.
+    const timer = setTimeout(() => { this.#cap(cluster.storePids) }, 1_000 * coldSecondsMax)
+    const seconds = await spreadLoad(cluster, job, signal).finally(() => { clearTimeout(timer) })
     if (!hasRecords) await awaitRest(cluster, 2, rest.secondsMax, signal)
     this.#cap(cluster.storePids)
     return seconds
@@ -141,15 +144,19 @@ class ScaleOut {
    * Continues the load without caps, because most stores of the large cluster have only just begun to run it. They then compete for the
    * cores, which PD would take for differences in load, so it is paused meanwhile.
    */
-  async #warmUp({ storePids, admin: { connection: { pd } } }: NodeCluster, row: Row): Promise<void> {
-    await pd.changeScheduling({ action: 'pause', scheduler: 'all' })
-    this.#caps?.set(storePids, undefined)
+  async #warmUp(cluster: NodeCluster, row: Row): Promise<void> {
+    await this.#schedule(cluster, 'pause')
+    this.#caps?.set(cluster.storePids, undefined)
     await this.#sleep(this.#context.isGiven('warmUp') ? this.#options.warmUp : row.warmUpSeconds)
-    this.#cap(storePids)
-    await pd.changeScheduling({ action: 'resume', scheduler: 'all' })
+    this.#cap(cluster.storePids)
+    await this.#schedule(cluster, 'resume')
   }
 
-  /** PD places the load in both clusters at once. Then they are measured in turn, while the other is idle. */
+  async #schedule({ admin }: NodeCluster, action: 'pause' | 'resume'): Promise<void> {
+    await admin.connection.pd.changeScheduling({ action, scheduler: 'all' })
+  }
+
+  /** PD places the load in both clusters at once. Then they are measured in turn, with PD paused, because the load comes and goes. */
   async #compare(row: Row, small: NodeCluster, large: NodeCluster): Promise<readonly [SizeResult, SizeResult]> {
     const { signal } = this.#context
     const { rounds, seconds } = this.#options
@@ -157,6 +164,7 @@ class ScaleOut {
     const spread = await this.#step(`${row.about}: PD spreads the load`, () => both(one => this.#spread(one, this.#job(one, row))))
     await this.#step(`${row.about}: warming up`, () => this.#warmUp(large, row))
     await this.#step(`${row.about}: PD settles`, () => both(cluster => awaitRest(cluster, rest.seconds, rest.secondsMax, signal)))
+    await both(cluster => this.#schedule(cluster, 'pause').then(() => awaitRest(cluster, 1, rest.secondsMax, signal)))
     const sizes = await both(async (cluster): Promise<SizeResult> => ({
       stores: cluster.stores.length, inFlight: this.#job(cluster, row).inFlight, spreadSeconds: spread[cluster === small ? 0 : 1],
       placement: await placementOf(cluster), windows: [],
@@ -172,6 +180,7 @@ class ScaleOut {
         }
       }
     })
+    await both(cluster => this.#schedule(cluster, 'resume'))
     return sizes
   }
 

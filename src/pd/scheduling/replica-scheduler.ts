@@ -217,7 +217,8 @@ export class ReplicaScheduler {
     const { operator } = pending
     const isForced = 'isForced' in operator && operator.isForced === true
     // A caught-up learner may lag briefly, and nothing retries a cancelled manual operator. The region's leader waits for it too.
-    const isLagging = pending.source === 'manual' && pending.at > 0 && record.down.length === 0
+    // The learner of a hot region lags often.
+    const isLagging = (pending.source === 'manual' || pending.by === 'balance-hot-region') && pending.at > 0 && record.down.length === 0
       && votersOf(operator).some(peer => record.pending.includes(peer.peerId))
     const refusal = isLagging || isBegun(operator, record) ? this.#stuckText(record)
       : operatorRefusal(operator, record, views, this.#port.config, this.#port.idBound(), isForced)

@@ -45,6 +45,17 @@ for (const [name, clients] of Object.entries({ reads, writes })) {
   }
 }
 
+t.test('a move that a brief stall cancels is tried again', async t => {
+  const { model, load } = cluster('abcabc')
+  model.groups.snapshotBytesPerSecond = mib
+  load.clients = [reads]
+  model.until('replicas are moving', () => model.movesOf('replica').length > 0, minute)
+  const { operators } = model.pd.leadership
+  for (const { operator } of operators.all()) operators.cancel(operator.regionId, 'the store is slow')
+  model.run(8_000)
+  t.same([model.leaders, model.regions.length], [[1, 1, 1, 1, 1, 1], 6])
+})
+
 t.test('skewed keys are divided by their load', async t => {
   const { model, load } = cluster('abcabc')
   load.clients = [{ keyAt: share => uniform()(share ** 3, 0), writeShare: 0 }]
@@ -94,6 +105,13 @@ t.test('an evenly saturated cluster is left alone, even if its requests differ i
   const { model, load } = cluster('abc', 3)
   load.clients = [1, 3, 20].map((cost, at) => ({ keyAt: uniform(at / 3 + 0.01, (at + 1) / 3 - 0.01), writeShare: 0, cost }))
   t.same(changesIn(model, watchedMs), [0, 0])
+})
+
+t.test('stores that are all over 90% busy are left alone', async t => {
+  const { model, load } = cluster('abc', 3)
+  load.clients = [{ keyAt: share => uniform()(share < 0.37 ? share / 1.11 : 1 / 3 + (share - 0.37) / 0.945, 0), writeShare: 0 }]
+  t.same(changesIn(model, watchedMs), [0, 0])
+  t.ok(model.stores.every(store => store.busyPercent! > 90))
 })
 
 t.test('nothing happens for a short burst, for a store that is not busy, or while the scheduler is paused', async t => {

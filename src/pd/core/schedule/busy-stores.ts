@@ -113,7 +113,9 @@ export class BusyStores {
   measurement(stores: readonly StoreId[], nowMs: number): ReadonlyMap<StoreId, readonly Report[]> | undefined {
     if (this.#sinceMs === undefined || nowMs < this.#sinceMs) return undefined
     if (stores.every(store => this.percentOf(store) < stillBusyPercent)) this.#clear()
-    if (!stores.some(store => this.isLongBusy(store))) return undefined
+    // An earlier report may be from before the load rose.
+    const fromMs = Math.min(...stores.filter(store => this.isLongBusy(store)).map(store => this.#stores.get(store)!.busySinceMs))
+    if (fromMs === Infinity) return undefined
     const measured = new Map<StoreId, readonly Report[]>()
     let isComplete = true
     for (const store of stores) {
@@ -121,7 +123,7 @@ export class BusyStores {
       if (known === undefined) continue
       const hasSplit = known.reports[0]?.versions.some(([id, version]) => this.#tree.byId(id)?.version !== version) === true
       if (hasSplit) this.#invalidate(known, nowMs)
-      const reports = known.reports.filter(report => nowMs - report.atMs < staleMs)
+      const reports = known.reports.filter(report => report.atMs >= fromMs && nowMs - report.atMs < staleMs)
       if (reports.length > 0) measured.set(store, reports)
       else isComplete = false
     }

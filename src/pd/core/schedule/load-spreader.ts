@@ -19,6 +19,13 @@ import { scatterSteps } from './scatter-plan.js'
 const splitMsMax = 1_000 * loadSplitSecondsMax + 7_000
 /** Moves that have not started after this long are dropped, and the load is measured again. */
 const movesMsMax = 60_000
+/** Loaded stores stall briefly, which cancels operators. A move is tried this often, and waits this long while it is refused. */
+const triesMax = 3
+const refusedMsMax = 15_000
+/** The share of the cooldown for which a region does not move after a failed operator. It is not split for all of it. */
+const failureShare = 1 / 6
+/** A store is relieved only if another is this much less busy. An evenly saturated cluster is left alone, whatever its requests. */
+const busyGapMin = 0.1
 /** The pause after a plan that found nothing to do. */
 const idlePauseMs = 10_000
 /** After this long without a run the scheduler has been paused, and its plan and measurement are out of date. */
@@ -31,6 +38,13 @@ interface Split {
   readonly shares: readonly number[]
 }
 
+/** A region's unfinished moves, and the state of the first. */
+interface Job {
+  readonly moves: readonly LoadMove[]
+  tries: number
+  refusedAtMs?: number | undefined
+}
+
 /** The work on one measurement. */
 interface Pass {
   readonly estimate: LoadEstimate
@@ -40,8 +54,7 @@ interface Pass {
   splits: readonly Split[]
   /** The regions that this pass has created. */
   readonly parts: Set<RegionId>
-  /** The moves that have not started. A region stays listed until its last operator has ended. */
-  moves: Map<RegionId, readonly LoadMove[]>
+  jobs: Map<RegionId, Job>
 }
 
 /**
@@ -65,8 +78,8 @@ export class LoadSpreader {
     const pass = this.#pass ??= begin(round, decisions)
     if (pass === undefined) return undefined
     if (pass.splits.length > 0 && collectParts(round, pass)) adopt(round, decisions, pass, plan(round, pass, false))
-    for (const [id, moves] of pass.moves) advance(round, decisions, pass, id, moves)
-    const isOver = pass.splits.length === 0 && (pass.moves.size === 0 || nowMs >= pass.untilMs)
+    for (const [id, job] of pass.jobs) advance(round, decisions, pass, id, job)
+    const isOver = pass.splits.length === 0 && (pass.jobs.size === 0 || nowMs >= pass.untilMs)
     busy.spreadingUntilMs = isOver ? nowMs : pass.untilMs
     if (!isOver) return `load is being spread: ${pass.reason}`
     this.#pass = undefined
@@ -82,14 +95,14 @@ function begin(round: Round, decisions: Decisions): Pass | undefined {
   if (estimate === undefined) return undefined
   const stores = [...estimate.stores].sort(([, left], [, right]) => right.load - left.load)
   const bound = (1 + estimate.tolerance) * stores.reduce((sum, [, { load }]) => sum + load, 0) / stores.length
-  const overloaded = stores
-    .flatMap(([id, store]) => busy.isLongBusy(id) && 100 * store.busy >= busyPercentMin && store.load > bound ? [id] : [])
+  const busyMin = Math.max(busyPercentMin / 100, busyGapMin + Math.min(...stores.map(([, store]) => store.busy)))
+  const overloaded = stores.flatMap(([id, store]) => busy.isLongBusy(id) && store.busy >= busyMin && store.load > bound ? [id] : [])
   if (overloaded.length === 0) return undefined
   const textOf = (id: StoreId): string => `store ${id} is ${Math.round(100 * estimate.stores.get(id)!.busy)}% busy`
   const reason = `${textOf(overloaded[0]!)}, and ${textOf(stores.at(-1)![0])}`
-  const pass: Pass = { estimate, overloaded, reason, untilMs: nowMs, splits: [], parts: new Set(), moves: new Map() }
+  const pass: Pass = { estimate, overloaded, reason, untilMs: nowMs, splits: [], parts: new Set(), jobs: new Map() }
   adopt(round, decisions, pass, plan(round, pass, true))
-  if (pass.splits.length + pass.moves.size > 0) return pass
+  if (pass.splits.length + pass.jobs.size > 0) return pass
   decisions.accepts(0, overloaded[0]!, `${reason}, but no split or move would relieve it`)
   busy.restart(nowMs, idlePauseMs)
   return undefined
@@ -97,19 +110,20 @@ function begin(round: Round, decisions: Decisions): Pass | undefined {
 
 function plan(round: Round, { estimate, overloaded, parts }: Pass, maySplit: boolean): LoadPlan {
   const { nowMs, ranges, cluster: { cooldowns, labels } } = round
-  const isFree = (region: RegionRecord): boolean => !ranges.some(range => isInRange(region, range))
-    && (busyRefusal(round, region) ?? labels.scheduleRefusal(region) ?? cooldowns.refusal(region.regionId, 'failure', nowMs)) === undefined
+  const isFree = (region: RegionRecord, share: number): boolean => !ranges.some(range => isInRange(region, range))
+    && cooldowns.refusal(region.regionId, 'failure', nowMs, share) === undefined
+    && (busyRefusal(round, region) ?? labels.scheduleRefusal(region)) === undefined
   const isRested = ({ regionId }: RegionRecord): boolean =>
     (cooldowns.refusal(regionId, 'leader', nowMs) ?? cooldowns.refusal(regionId, 'replica', nowMs)) === undefined
   return planLoad(round, estimate, {
-    overloaded, mayMove: region => isFree(region) && (parts.has(region.regionId) || isRested(region)),
-    maySplit: region => maySplit && isFree(region),
+    overloaded, mayMove: region => isFree(region, failureShare) && (parts.has(region.regionId) || isRested(region)),
+    maySplit: region => maySplit && isFree(region, 1),
   })
 }
 
 function adopt(round: Round, decisions: Decisions, pass: Pass, { splits, moves }: LoadPlan): void {
   pass.splits = [...splits].map(([id, shares]) => ({ region: round.cluster.tree.byId(id)!, shares }))
-  pass.moves = new Map(moves)
+  pass.jobs = new Map([...moves].map(([id, own]) => [id, { moves: own, tries: 0 }]))
   pass.untilMs = round.nowMs + (splits.size > 0 ? splitMsMax : movesMsMax)
   for (const { region, shares } of pass.splits) {
     const loadShares = shares.map(share => Math.ceil(wholeShare * share))
@@ -143,40 +157,36 @@ function collectParts({ nowMs, cluster: { tree, operators, heat } }: Round, pass
   return true
 }
 
-/** Starts the region's next move if it can. A move that is refused cancels the later ones, which build on it. */
-function advance(round: Round, decisions: Decisions, pass: Pass, id: RegionId, [move, ...rest]: readonly LoadMove[]): void {
-  const { nowMs, cluster: { tree, operators, cooldowns } } = round
-  const region = tree.byId(id)
+/** Starts the region's next move if it can. A move that fails for good cancels the later ones, which build on it. */
+function advance(round: Round, decisions: Decisions, pass: Pass, id: RegionId, job: Job): void {
+  const { nowMs, cluster: { tree, operators } } = round
+  const [region, [move, ...rest]] = [tree.byId(id), job.moves]
   if (operators.of(id) !== undefined) return
-  if (region === undefined || move === undefined || nowMs >= pass.untilMs || cooldowns.refusal(id, 'failure', nowMs) !== undefined) {
-    pass.moves.delete(id)
-    return
-  }
-  const next = operatorFor(round, region, move)
-  if ('steps' in next) {
-    round.start(decisions, region, next, pass.reason)
-    pass.moves.set(id, rest)
-    return
-  }
-  decisions.accepts(id, move.to, next.reason)
-  if (next.isLasting) pass.moves.delete(id)
+  if (region === undefined || move === undefined || nowMs >= pass.untilMs) return void pass.jobs.delete(id)
+  const hasArrived = move.from === undefined || (region.peerOn(move.from) === undefined && region.peerOn(move.to) !== undefined)
+  if (hasArrived && (!move.leads || region.leaderStore === move.to)) return void pass.jobs.set(id, { moves: rest, tries: 0 })
+  if (job.tries === triesMax || nowMs - (job.refusedAtMs ?? nowMs) >= refusedMsMax) return void pass.jobs.delete(id)
+  const next = operatorFor(round, region, hasArrived ? { ...move, from: undefined } : move)
+  job.refusedAtMs = 'isRefusal' in next && next.isRefusal ? job.refusedAtMs ?? nowMs : undefined
+  if ('reason' in next) return void decisions.accepts(id, move.to, next.reason)
+  job.tries++
+  round.start(decisions, region, next, pass.reason)
 }
 
 function operatorFor(round: Round, region: RegionRecord, { from: replaced, to: target, leads }: LoadMove):
-OperatorPlan | { readonly reason: string; readonly isLasting: boolean } {
+OperatorPlan | { readonly reason: string; readonly isRefusal: boolean } {
   const [from, to] = [replaced === undefined ? round.leaderOf(region) : round.stores.get(replaced), round.stores.get(target)]
-  if (from === undefined || to === undefined || from === to || region.peerOn(from.storeId) === undefined) {
-    return { reason: 'the region has changed since the move was planned', isLasting: true }
+  if (from === undefined || to === undefined || region.peerOn(from.storeId) === undefined) {
+    return { reason: 'the region has changed since the move was planned', isRefusal: true }
   }
   const isLeaders = region.leaderStore === from.storeId
   const kind = replaced === undefined ? transferLeader : leads && isLeaders ? moveLeader : moveReplica
   const delay = kind.regionRefusal(round, region) ?? kind.delay(round, from, 'remove') ?? kind.delay(round, to, 'add')
-  if (delay !== undefined) return { reason: delay, isLasting: false }
+  if (delay !== undefined) return { reason: delay, isRefusal: false }
   const refusal = kind.refusal(round, region, from, to)
     ?? (leads ? leaderTargetRefusal(round, to) ?? unstableRefusal(round, region, target) : undefined)
-  // A transfer is refused while its target lags, which passes.
-  if (refusal !== undefined) return { reason: refusal, isLasting: kind !== transferLeader || region.pending.length === 0 }
-  const waiting = { reason: 'PD is waiting to allocate more ids', isLasting: false }
+  if (refusal !== undefined) return { reason: refusal, isRefusal: true }
+  const waiting = { reason: 'PD is waiting to allocate more ids', isRefusal: false }
   if (kind !== moveReplica || !leads) return kind.plan(round, region, from, to) ?? waiting
   const voters = region.peers().flatMap(peer => peer.role !== 'voter' ? [] : peer.storeId === replaced ? target : peer.storeId)
   const [first, ...steps] = scatterSteps(round, region, { voters, leader: target }) ?? []
