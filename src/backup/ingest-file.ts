@@ -1,16 +1,19 @@
-/** Writes the rows of one file to the regions that hold them. */
-import { compareBytes } from '../common/bytes.js'
+/** Ingests the rows of one file into the regions that hold them. */
+import { randomBytes } from 'node:crypto'
+import { KarstError } from '../client/errors.js'
+import { compareBytes, emptyBytes } from '../common/bytes.js'
 import type { Ts } from '../common/ids.js'
 import { encodeBytes } from '../common/memcomparable.js'
 import { PackedRows, rowHeaderBytes } from '../common/rows.js'
 import type { Route } from '../client/region-cache.js'
+import { tsZero } from '../common/ts-codec.js'
 import { readU32 } from '../common/u32.js'
 import type { ClusterLink } from './cluster-link.js'
 import { BackupError } from './errors.js'
 import type { FileKind } from './format.js'
 import type { Tasks } from './tasks.js'
 
-/** One request is one Raft entry. */
+/** Of one request. */
 const batchRowsMax = 2_048
 const batchBytesMax = 512 << 10
 const noRows = PackedRows.of([])
@@ -29,6 +32,8 @@ class SortedRows {
       this.#offsets[row + 1] = at
     }
   }
+
+  get length(): number { return this.#offsets.length - 1 }
 
   engineKey(row: number): Uint8Array {
     const at = this.#offsets[row]!
@@ -52,10 +57,58 @@ class SortedRows {
 
 export interface Ingest { readonly link: ClusterLink; readonly tasks: Tasks; readonly commitTs: Ts }
 
-export async function ingestFile({ link, tasks, commitTs }: Ingest, kind: FileKind, packed: PackedRows): Promise<void> {
+export async function ingestFile(ingest: Ingest, kind: FileKind, packed: PackedRows): Promise<void> {
+  const { link } = ingest
   const sorted = new SortedRows(packed)
+  for (let first = 0, untilMs = link.router.nowMs + link.timeoutMs; first < packed.length;) {
+    try {
+      first = await ingestRegion(ingest, kind, sorted, first)
+      untilMs = link.router.nowMs + link.timeoutMs
+    } catch (error) {
+      if (!(error instanceof KarstError)) throw error
+      // A store of an earlier release has no staged files. A resumed restore writes old versions under its own deletes, which an ingest
+      // refuses once GC has passed them: it is safe here, because the deletes are written again.
+      if (error.code === 'Unsupported' || error.message.includes('GC would make')) return await writeThroughLog(ingest, kind, sorted, first)
+      if (!(error instanceof StartAgain || error.message.includes('write it again')) || link.router.nowMs >= untilMs) throw error
+      await link.router.sleep(50, undefined)
+    }
+  }
+}
+
+class StartAgain extends KarstError {
+  constructor() { super('Timeout', 'the leader of a region changed, or was busy, whenever a file was sent to it') }
+}
+
+/** Stages the rows from `first` on that are in one region, on its leader, and ingests them. @returns the first row after them */
+async function ingestRegion({ link, tasks, commitTs }: Ingest, kind: FileKind, sorted: SortedRows, first: number): Promise<number> {
+  const [fileId, key] = [randomBytes(16), sorted.engineKey(first)]
+  let end = first
+  let target: Route | undefined
+  for (let sequence = 0, isLast = false; !isLast; sequence++) {
+    let rows = noRows
+    let isRepeated = false
+    await link.call('StageRows', 'idempotentWrite', key, (context, route) => {
+      // Only the first request can be repeated, or go to another store.
+      isRepeated = sequence > 0 && rows !== noRows
+      if (isRepeated) return undefined
+      if (sequence === 0) target = route
+      const { endKey } = target!.region
+      rows = sorted.batch(end, target!)
+      const next = end + rows.length
+      isLast = next === sorted.length || (endKey.length > 0 && compareBytes(sorted.engineKey(next), endKey) >= 0)
+      const isDelete = kind === 'delete' ? new Uint8Array(rows.length).fill(1) : emptyBytes
+      return { context, fileId, sequence, commitTs: kind === 'raw' ? tsZero : commitTs, rows, isDelete, isLast }
+    }).catch((error: unknown) => { throw isRepeated ? new StartAgain() : error })
+    end += rows.length
+    await tasks.pace(rows.bytes.length)
+  }
+  await link.call('IngestFiles', 'idempotentWrite', key, context => ({ context, fileIds: [fileId] }))
+  return end
+}
+
+async function writeThroughLog({ link, tasks, commitTs }: Ingest, kind: FileKind, sorted: SortedRows, from: number): Promise<void> {
   let rows = noRows
-  for (let first = 0; first < packed.length; first += rows.length) {
+  for (let first = from; first < sorted.length; first += rows.length) {
     const key = sorted.engineKey(first)
     // A retry may find another region, so each attempt cuts its own batch.
     const batch = (route: Route): PackedRows => rows = sorted.batch(first, route)

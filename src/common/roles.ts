@@ -63,15 +63,17 @@ const table: Readonly<Record<Role, Routes>> = {
   },
   admin: {
     // From ReportWaits on, these are requests between nodes, which also need the cluster secret (transport/auth/access.ts).
-    binary: `KvDeleteRange RaiseSafePoint TransferLeader CheckRegion AddOperator ChangeScheduling SetPlacement SetStoreLabels PutStore
+    binary: `StageRows IngestFiles
+      KvDeleteRange RaiseSafePoint TransferLeader CheckRegion AddOperator ChangeScheduling SetPlacement SetStoreLabels PutStore
       AddMember RemoveMember ReplaceMember TransferPdLeader SetLeaderPriority KvIngest RawIngest PdExport PdIngest CompactRange Configure
       Export ReportWaits TellSafeTs KvReadIndex GetDigest SurveyReplicas Salvage WarmLog SnapshotBegin SnapshotChunk SnapshotEnd JoinMember
       SurveyStore GreetMember SyncRegions SyncHeat Bootstrap AllocId ForwardHttp PollOperators StoreHeartbeat RegionHeartbeat AskSplit
-      ReportSplit DelegateSnapshot`,
+      ReportSplit DelegateSnapshot PrepareIngest ReadStagedFile RequestSnapshot`,
     grpc: {
       'tikvpb.Tikv': 'KvDeleteRange UnsafeDestroyRange KvImport KvGC KvFlashbackToVersion KvPrepareFlashbackToVersion RawCoprocessor',
       'pdpb.PD': 'UpdateGCSafePoint AdvanceTxnSafePoint AdvanceGCSafePoint SetExternalTimestamp StoreGlobalConfig',
-      'import_sstpb.ImportSST': 'Write Ingest MultiIngest DuplicateDetect SwitchMode GetMode Compact',
+      'import_sstpb.ImportSST': `Write RawWrite Download SetDownloadSpeedLimit Ingest MultiIngest DuplicateDetect SwitchMode GetMode
+        Compact`,
       'backup.Backup': 'backup',
       'diagnosticspb.Diagnostics': 'search_log server_info',
       // etcd's keys hold TiDB's schema version and owner elections, and the safe point that client-go obeys.

@@ -60,6 +60,7 @@ export const newRollback = (startTs: Ts, isProtected: boolean): Write => ({
 })
 
 /** Puts and Deletes change what a reader sees; Locks and Rollbacks do not. */
+export const isDeleteRecord = (record: Uint8Array): boolean => record[0] === WriteType.Delete
 export const isData = (write: Write): boolean => write.type === WriteType.Put || write.type === WriteType.Delete
 
 function flagsOf(write: Write): number {

@@ -1,5 +1,6 @@
 /** RawExport and RawIngest: raw rows in their stored form, so that a backup keeps their expiry times. */
 import { compareBytes, copyBytes } from '../common/bytes.js'
+import type { RequestError } from '../common/errors.js'
 import { afterKey, rangeOfKeys, singleKey } from '../common/key-range.js'
 import { limits } from '../common/limits.js'
 import { ceilDecoded } from '../common/memcomparable.js'
@@ -16,6 +17,10 @@ import { engineKeyOf, isExpired, isWellFormed } from './codec.js'
 import { checkKey } from './limits.js'
 
 const page = { rowsMax: 4_096, bytesMax: 1 << 20 } as const
+
+/** @param value  in its stored form; undefined for a delete */
+export const checkRawRow = (key: Uint8Array, value: Uint8Array | undefined): RequestError | undefined => checkKey(key)
+  ?? (value === undefined || isWellFormed(value) ? undefined : { kind: 'InvalidArgument', reason: 'a value is not in RawExport\'s format' })
 
 export const bulkRawHandlers = (store: RegionStore): RpcHandlers => ({
   RawExport: ({ context, start, end: wantedEnd }, respond) => {
@@ -38,9 +43,8 @@ export const bulkRawHandlers = (store: RegionStore): RpcHandlers => ({
     if (packed.length === 0) return respond(err({ kind: 'InvalidArgument', reason: 'the request has no rows' }))
     const rows = packed.unpack()
     for (const { key, value } of rows) {
-      const refusal = checkKey(key)
+      const refusal = checkRawRow(key, value)
       if (refusal !== undefined) return respond(err(refusal))
-      if (!isWellFormed(value)) return respond(err({ kind: 'InvalidArgument', reason: 'a value is not in RawExport\'s format' }))
     }
     const keys = rows.map(({ key }) => engineKeyOf(key))
     const bytes = rows.reduce((sum, { value }, at) => sum + batchRecordHeaderBytes + keys[at]!.length + value.length, 0)

@@ -15,10 +15,11 @@ import type { Feature } from '../wire/features.js'
 import type {
   PeerInfo, RaftEnvelope, ReceivedOperator, RegionBeat, RequestContext, SplitIds, StoreStats,
 } from '../wire/messages.js'
+import type { FileUpload, PreparedIngest, StoreIngests } from './ingest/api.js'
 import type { StoreConfig } from './settings.js'
 import type { Topology } from './topology.js'
 
-export type { StoreConfig, Topology }
+export type { FileUpload, PreparedIngest, StoreConfig, StoreIngests, Topology }
 
 /** State machine operations that are evaluated at apply. The numbers follow those of `BatchOp` (engine/api.ts). */
 export const ApplyOp = { Section: 16, CompareAndSwap: 17, PutTtl: 18 } as const
@@ -78,6 +79,8 @@ export interface VersionedRows {
    * @returns the rows that can be deleted, in one batch
    */
   garbageOf(rows: readonly Row[], horizon: Ts, isAll: boolean): readonly { readonly cf: Cf; readonly key: Uint8Array }[]
+  /** Whether a commit record is a Delete. If omitted, ingests below the safe point are not checked. */
+  isDelete?(record: Uint8Array): boolean
 }
 
 /**
@@ -158,6 +161,8 @@ export interface RegionObserver {
    * @param records  packed records (engine/api.ts) as proposed, including conditional operations (`ApplyOp`); borrowed
    */
   onApplied?(regionId: RegionId, index: LogIndex, records: Uint8Array): void
+  /** Leader only: staged files were ingested by the entry at `index`. `onApplied` does not report their rows. */
+  onIngested?(regionId: RegionId, index: LogIndex): void
   /**
    * Called on every replica, before the new regions elect leaders. The regions are in key order, and the last keeps the parent's id.
    * @param index  of the split entry in the parent's log
@@ -441,6 +446,7 @@ export interface StoreApi extends RegionStore {
   splitRegion(context: RequestContext, keys: readonly Uint8Array[], done: (result: Result<readonly Region[], ServerError>) => void): void
   transferLeader(context: RequestContext, to: StoreId, done: (error: ServerError | undefined) => void): void
   readonly checks: StoreChecks
+  readonly ingests: StoreIngests
   /** The handlers of unsafe recovery. */
   readonly unsafeRecovery: { readonly survey: RpcHandler<'SurveyReplicas'>; readonly carryOut: RpcHandler<'Salvage'> }
   peers(regionId: RegionId | 0): readonly PeerInfo[]

@@ -6,6 +6,7 @@ import type { PeerInfo, StoreStats } from '../wire/messages.js'
 import type { ApplyPump } from './apply/apply-pump.js'
 import type { DiskWatch } from './health/disk-watch.js'
 import type { ExpirySweeper } from './gc/expiry-sweeper.js'
+import type { Ingests } from './ingest/ingests.js'
 import type { Lifecycle } from './membership/lifecycle.js'
 import { storeLoad } from './heartbeat/load-report.js'
 import type { Peer } from './peer/peer.js'
@@ -20,6 +21,7 @@ import type { WritePressure } from './write/write-pressure.js'
 export interface CountedParts {
   readonly shared: StoreShared
   readonly pump: ApplyPump
+  readonly ingests: Ingests
   readonly lifecycle: Lifecycle
   readonly quarantine: Quarantine
   readonly sweeper: ExpirySweeper | undefined
@@ -78,7 +80,7 @@ export function storeMetrics(parts: CountedParts): Readonly<Record<string, numbe
     'memory_budget_bytes{of="engine_memtable_bytes"}': shared.config.memtableBytesMax,
     raft_followers_demoted_total: counters.followersDemoted,
     store_disk_full: disk.isFull ? 1 : 0, raft_appends_refused_disk_full_total: counters.appendsRefused,
-    snapshots_refused_disk_full_total: counters.snapshotsRefused, snapshots_sending: sender.count,
+    snapshots_refused_disk_full_total: counters.snapshotsRefused, snapshots_sending: sender.count, ...parts.ingests.metrics(),
     snapshots_receiving: receiver.count,
     store_writes_refused_engine_behind: pressure.refusal === undefined ? 0 : 1,
   }

@@ -59,6 +59,10 @@ export class Observers {
     for (const observer of this.#readers) observer.onApplied!(regionId, index, records)
   }
 
+  ingested(regionId: RegionId, index: LogIndex): void {
+    if (this.#led.has(regionId)) for (const observer of this.#all) observer.onIngested?.(regionId, index)
+  }
+
   split(regions: readonly Region[], index: LogIndex): void { for (const observer of this.#all) observer.onSplit?.(regions, index) }
 
   members(region: Region): void { for (const observer of this.#all) observer.onMembers?.(region) }

@@ -74,3 +74,7 @@ function keyOutside(region: Region, range: KeyRange): RegionError | undefined {
   const key = range.single || compareBytes(range.start, startKey) < 0 ? range.start : range.last ?? range.end
   return { kind: 'KeyNotInRegion', regionId, key, startKey, endKey }
 }
+
+export const stuckError: ServerError = {
+  kind: 'ServerIsBusy', reason: 'rows of this replica are damaged: waiting for another replica to lead', backoffMs: 200,
+}

@@ -28,6 +28,10 @@ export interface StoreConfig {
   readonly snapshotChunkBytes: number
   readonly snapshotBytesPerSecond: number
   readonly snapshotConcurrencyMax: number
+  /** Limits on the rows that a store stages for ingests, and the time after which an unused staged file is removed. */
+  readonly ingestBytesPerSecond: number
+  readonly stagedBytesMax: number
+  readonly ingestIdleMs: number
   readonly regionHeartbeatMs: number
   readonly storeHeartbeatMs: number
   readonly peerStaleMs: number

@@ -67,6 +67,14 @@ export interface StoreCounters {
   snapshotsRefused: number
 }
 
+/** What the rest of the store needs of IngestApply, which documents it. */
+export interface IngestHooks {
+  admits(peer: Peer, entry: Entry): boolean
+  onApplied(peer: Peer): void
+  lacksFile(peer: Peer): boolean
+  whenIdle(run: () => void): void
+}
+
 /** Runs a read for background work, and reports a failure like that of a client's read. @returns undefined if it failed */
 export function readOf<T>(shared: StoreShared, regionId: RegionId, read: () => T): T | undefined {
   try {
@@ -136,6 +144,8 @@ export class StoreShared {
   onBadRecord: (suspect: SuspectReplica) => void = () => {}
   /** An older region that overlaps `wanted` and whose Raft snapshot is being received, if any; see SnapshotReceiver. */
   arrivingIn: (wanted: Omit<Region, 'peers'>) => Region | undefined = () => undefined
+  /** Set by Ingests. */
+  ingests!: IngestHooks
   /** An entry of a consistency check is being applied; see CheckPoints. */
   onCheckPoint: (region: Region, entry: Entry) => void = () => {}
 
@@ -152,7 +162,9 @@ export class StoreShared {
     this.applyLatency = new LatencyWatch(deps.env.clock)
     this.pins = new Pins(this)
     this.reclaimer = new Reclaimer(engine, deps.config)
-    this.backlog = new CompactionBacklog({ clock: deps.env.clock, config: deps.config, later: (ms, run) => { this.later(ms, run) }, resume })
+    this.backlog = new CompactionBacklog({
+      clock: deps.env.clock, config: deps.config, later: (ms, run) => { this.later(ms, run) }, resume,
+    })
     this.safePoint = new SafePoint(this.log)
     this.applier = new Applier({
       engine, evaluator, childAction, diskTimes, guarded: run => { this.guarded(run) },

@@ -19,6 +19,7 @@ import { HandOver } from './peer/hand-over.js'
 import { Hibernation } from './peer/hibernation.js'
 import { watchForHungDisk } from './health/hung-disk.js'
 import { JointExit } from './membership/joint-exit.js'
+import { Ingests } from './ingest/ingests.js'
 import { leave } from './leave.js'
 import { Lifecycle } from './membership/lifecycle.js'
 import { lookAtLatency } from './heartbeat/load-report.js'
@@ -29,13 +30,14 @@ import { Operators } from './heartbeat/operators.js'
 import { Peer } from './peer/peer.js'
 import type { PeerContext } from './peer/peer.js'
 import { PeerTicks } from './peer/peer-ticks.js'
+import { onRoleChange } from './peer/role-change.js'
 import { Quarantine } from './health/quarantine.js'
 import { Recovery, writeFirstRegion } from './recovery/recovery.js'
 import { RegionHeartbeats } from './heartbeat/region-heartbeats.js'
 import { PeerView } from './read/region-view.js'
 import type { ViewSource } from './read/region-view.js'
 import { ReplicaReads } from './read/replica-reads.js'
-import { leaderFor, replicaFor, staleReadRefusal } from './requests.js'
+import { leaderFor, replicaFor, staleReadRefusal, stuckError } from './requests.js'
 import { deleteRows } from './write/row-deletes.js'
 import { UnsafeRecovery } from './recovery/unsafe-recovery.js'
 import { StoreShared } from './shared.js'
@@ -85,6 +87,7 @@ class Store implements StoreApi {
   #sentElsewhere = 0
   #isStarted = false
   readonly checks: CheckPoints
+  readonly ingests: Ingests
   readonly unsafeRecovery: UnsafeRecovery
   readonly snapshots: StoreApi['snapshots']
 
@@ -131,6 +134,10 @@ class Store implements StoreApi {
       shared, turn: this.#turn, lifecycle: this.#lifecycle, receiver: this.#receiver, installer: this.#installer, disk: this.#disk,
       step: (peer, envelope) => { this.#step(peer, envelope) },
     })
+    this.ingests = new Ingests({
+      shared, disk: this.#disk, markDirty: peer => { this.#turn.markDirty(peer) }, takerOf: source => this.#merges.takerOf(source),
+      onIngested: peer => { if (peer.isLeader) this.#splitChecker.note(peer) }, write: (...call) => { this.write(...call) },
+    })
     this.checks = new CheckPoints(shared, this.#turn, this.#quarantine)
     this.unsafeRecovery = new UnsafeRecovery({
       shared, turn: this.#turn, lifecycle: this.#lifecycle, context: this.#context, installer: this.#installer,
@@ -153,7 +160,7 @@ class Store implements StoreApi {
 
   #turnEvents(): TurnEvents {
     return {
-      onRole: peer => { this.#onRole(peer) },
+      onRole: peer => { onRoleChange(this.#shared, this.#turn, peer) },
       onLeading: peer => {
         this.#heartbeats.changed(peer)
         this.#jointExit.look(peer)
@@ -184,6 +191,7 @@ class Store implements StoreApi {
   start(): void {
     const { env, peers, table, deps, leaving } = this.#shared
     const startedMs = env.clock.monotonicMs()
+    this.ingests.start()
     const recovered = new Recovery(this.#shared).run()
     for (const { regionId, region } of recovered.destroyed) {
       leaving.add(regionId)
@@ -256,6 +264,7 @@ class Store implements StoreApi {
     this.#quarantine.patrol()
     this.#sender.patrol(now)
     this.#receiver.patrol(now)
+    this.ingests.patrol(now)
     this.#lifecycle.patrol(now)
     this.#turn.schedule()
   }
@@ -266,21 +275,6 @@ class Store implements StoreApi {
     peer.pending.timeOut('rows of this replica are damaged', this.#turn.answers, Infinity)
     this.#turn.refuseReads(peer)
     this.#shared.timetable.plan(peer)
-  }
-
-  #onRole(peer: Peer): void {
-    const { node } = peer
-    this.#shared.env.log('info', 'peer.role', { region: peer.regionId, role: node.role, term: node.term, leader: node.lead })
-    if (peer.isLeader) {
-      this.#shared.counters.elections++
-      const now = this.#shared.env.clock.monotonicMs()
-      for (const one of peer.region?.peers ?? []) peer.heardFrom.set(one.peerId, now)
-      peer.lastReadMs = now
-    } else {
-      peer.onDeposed()
-      this.#turn.refuseReads(peer)
-      this.#shared.observers.following(peer.regionId)
-    }
   }
 
   stop(timeoutMs: number, done: () => void): void {
@@ -424,6 +418,7 @@ class Store implements StoreApi {
         this.#shared.counters.appendsRefused++
         return
       }
+      if (!this.ingests.snapshots.admits(envelope)) return
       const peer = this.#lifecycle.receiver(envelope)
       if (peer === undefined) return
       this.#step(peer, envelope)
@@ -493,12 +488,9 @@ class Store implements StoreApi {
 
   metrics(): Readonly<Record<string, number>> {
     return storeMetrics({
+      ingests: this.ingests,
       shared: this.#shared, pump: this.#turn.pump, lifecycle: this.#lifecycle, quarantine: this.#quarantine, sweeper: this.#sweeper,
       versions: this.#versions, disk: this.#disk, sender: this.#sender, receiver: this.#receiver, pressure: this.#pressure,
     })
   }
-}
-
-const stuckError: ServerError = {
-  kind: 'ServerIsBusy', reason: 'rows of this replica are damaged: waiting for another replica to lead', backoffMs: 200,
 }

@@ -1,4 +1,5 @@
 /** KvIngest into a range that no client uses: the rows become records in one pass, without latches or reads. */
+import { emptyBytes } from '../common/bytes.js'
 import type { RequestError, ServerError } from '../common/errors.js'
 import type { Ts } from '../common/ids.js'
 import { rangeOfKeys } from '../common/key-range.js'
@@ -40,9 +41,9 @@ function isBelow(bytes: Uint8Array, left: number, leftEnd: number, right: number
   return right < rightEnd
 }
 
-/** The same records as actions/ingest.ts writes for keys that have none. */
+/** The same records as actions/ingest.ts writes for keys that have none. @param isDelete  has a 1 for each row that deletes its key */
 // hot path: npm run test:backup
-export function recordsOf({ bytes }: PackedRows, commitTs: Ts, shortValueBytes: number): Uint8Array {
+export function recordsOf({ bytes }: PackedRows, commitTs: Ts, shortValueBytes: number, isDelete = emptyBytes): Uint8Array {
   const rows = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
   let size = 0
   for (let at = 0; at < bytes.length;) {
@@ -68,10 +69,17 @@ export function recordsOf({ bytes }: PackedRows, commitTs: Ts, shortValueBytes: 
     append(key)
     append(suffix)
   }
-  for (let at = 0; at < bytes.length;) {
+  const deleteRecord = encodeWrite(newWrite(WriteType.Delete, commitTs, undefined, unknownChange, 0n))
+  for (let at = 0, row = 0; at < bytes.length; row++) {
     const valueAt = at + rowHeaderBytes + rows.getUint32(at, true)
     const valueBytes = rows.getUint32(at + 4, true)
     const key = encodeBytes(bytes.subarray(at + rowHeaderBytes, valueAt))
+    at = valueAt + valueBytes
+    if (row < isDelete.length && isDelete[row] === 1) {
+      begin(Cf.Write, key, writeValueAt)
+      append(deleteRecord)
+      continue
+    }
     if (valueBytes > shortValueBytes) {
       begin(Cf.Write, key, writeValueAt)
       append(longHead)
@@ -81,11 +89,10 @@ export function recordsOf({ bytes }: PackedRows, commitTs: Ts, shortValueBytes: 
       writeHead(shortHead, WriteType.Put, shortHead[1]!, valueBytes)
       append(shortHead)
     }
-    at = valueAt + valueBytes
     records.set(bytes.subarray(valueAt, at), to)
     to += valueBytes
   }
-  return records
+  return records.subarray(0, to)
 }
 
 export function ingestDirectly(store: RegionStore, { context, commitTs, rows }: Requests['KvIngest'], bounds: readonly Uint8Array[],

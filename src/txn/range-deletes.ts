@@ -8,6 +8,13 @@ interface Deletes {
   running: number
 }
 
+/** Keeps transactional commands out of a region during an ingest, in the way that a range delete does. */
+export interface RegionBar {
+  /** Whether a range delete has begun, or the leadership has ended, since the bar was set. */
+  isDisturbed(): boolean
+  lift(): void
+}
+
 /**
  * Orders commands against range deletes, which read no rows and take no latches. A command that read rows before they were
  * deleted must not be written, because its commit record could point to a deleted value.
@@ -29,6 +36,15 @@ export class RangeDeletes implements RegionObserver {
     deletes.begun++
     deletes.running++
     return () => { deletes.running-- }
+  }
+
+  /** @returns undefined while a range delete is in progress */
+  bar(regionId: RegionId): RegionBar | undefined {
+    if (this.count(regionId) === undefined) return undefined
+    const lift = this.begin(regionId)
+    const deletes = this.#regions.get(regionId)!
+    const { begun } = deletes
+    return { lift, isDisturbed: () => this.#regions.get(regionId) !== deletes || deletes.begun !== begun }
   }
 
   /** The counts can be dropped, because the next leadership begins only when all earlier proposals are visible. */

@@ -29,6 +29,7 @@ import { savedAfterMs } from './leader-locks.js'
 import type { LeaderLocks, Unsaved } from './leader-locks.js'
 import { OverloadQueue } from './overload-queue.js'
 import { RangeDeletes } from './range-deletes.js'
+import type { RegionBar } from './range-deletes.js'
 import { readPacked } from './read/records.js'
 import { RepeatedDeletes } from './repeated-deletes.js'
 import { TermWrite } from './term-write.js'
@@ -70,7 +71,7 @@ interface Held {
 }
 
 const overloaded = err<ServerError>({ kind: 'ServerIsBusy', reason: 'too many transactions are in progress', backoffMs: 20 })
-const emptied = err<ServerError>({ kind: 'ServerIsBusy', reason: 'a range of rows is being deleted', backoffMs: 20 })
+const emptied = err<ServerError>({ kind: 'ServerIsBusy', reason: 'a range of rows is being deleted or ingested', backoffMs: 20 })
 const late: ServerError = { kind: 'DeadlineExceeded' }
 /** The limit on commands that wait for a latch or for Raft. */
 const commandsMax = 65_536
@@ -149,7 +150,7 @@ export class Scheduler {
         if (decision.kind === 'unread') return this.#begin(command, decision.reads, held)
         held.memoryLocks = decision.memoryLocks
         if (decision.modifies.length === 0) this.#end(command, held, ok(decision.outcome))
-        else if (locks.carryOut(viewed.value, decision)) {
+        else if (this.#deletes.count(viewed.value.region.regionId) === deletes && locks.carryOut(viewed.value, decision)) {
           this.#notifyReleased(decision)
           this.#end(command, held, ok(decision.outcome))
           this.#saveSoon()
@@ -231,6 +232,13 @@ export class Scheduler {
       const range = rangeOfKeys(modifies.map(({ key }) => key))
       this.#propose({ context, term, modifies, records: this.#pack(modifies), range, mayUseReserve: true }, { free, done })
     })
+  }
+
+  /** For an ingest: rejects the region's commands, voids those under way, and drops the in-memory locks in the range. */
+  bar(regionId: RegionId, range: KeyRange): RegionBar | undefined {
+    const bar = this.#deletes.bar(regionId)
+    if (bar !== undefined) this.#ports.locks.forgetWithin(regionId, range)
+    return bar
   }
 
   /**

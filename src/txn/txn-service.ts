@@ -31,6 +31,7 @@ import { txnHeartBeat } from './actions/txn-heart-beat.js'
 import type { RangeRead, RangeReadOutcomes, RangeReads } from './api.js'
 import { Commits } from './commit/commits.js'
 import { boundsOf, ingestDirectly } from './direct-ingest.js'
+import type { IngestGuards } from './ingest/ingest-files.js'
 import { DeadlockDetector } from './lock-wait/deadlock-detector.js'
 import { defaultLeaderLockLimits, LeaderLocks } from './leader-locks.js'
 import type { LeaderLockLimits } from './leader-locks.js'
@@ -82,6 +83,7 @@ export interface TxnPorts {
 /** A store's transaction service. */
 export interface Txns extends RangeReads {
   readonly handlers: RpcHandlers
+  readonly ingestGuards: IngestGuards
   /** The timestamp up to which the local replica serves reads without contacting the leader; 0 if there is none. */
   safeTs(region: Region): Ts
   /**
@@ -99,7 +101,7 @@ export function openTxns(ports: TxnPorts): Txns {
   const service = new TxnService(ports)
   return {
     handlers: handlersOf(service), safeTs: region => service.safe.of(region).ts, resolved: () => service.rounds.report(),
-    pdView: () => service.pdView(),
+    pdView: () => service.pdView(), ingestGuards: service.ingestGuards(),
     isFree: (region, maxTs, done) => { service.isFree(region, maxTs, done) },
     openRanges: (read, outcomes) => { service.openRanges(read, outcomes) },
     metrics: () => ({
@@ -399,6 +401,17 @@ class TxnService {
       const locks = resolvedLocks(page, fates)
       this.run(resolveLock, { context, locks, isLite: false }, page.map(({ key }) => key), rpc, done, true)
     })
+  }
+
+  ingestGuards(): IngestGuards {
+    return {
+      bar: (regionId, range) => this.#scheduler.bar(regionId, range),
+      watchRefusal: (regionId, bounds) => this.hub.isWatched(regionId, bounds) ? watchedRange : undefined,
+      checkTs: (latest, done) => {
+        const reason = `commit timestamp ${latest} is ahead of PD's time: use a timestamp that PD has issued, or wait for PD's clock`
+        this.inTime(latest, done, () => { done(this.#concurrency.isAhead(latest) ? err({ kind: 'InvalidArgument', reason }) : ok({})) })
+      },
+    }
   }
 
   ingest(request: Requests['KvIngest'], respond: Respond<'KvIngest'>, rpc: RpcHandlerContext): void {

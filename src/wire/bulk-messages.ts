@@ -2,6 +2,7 @@ import type { Ts } from '../common/ids.js'
 import type { KeyError } from '../common/key-error.js'
 import type { PackedRows } from '../common/rows.js'
 import type { RequestContext } from './context.js'
+import type { IngestRequests, IngestResponses } from './ingest-messages.js'
 
 export interface ExportTarget {
   /** Used without `s3`. */
@@ -41,7 +42,7 @@ export interface ExportedFile {
 }
 
 /** Bulk reads and writes for index builds, backup and restore. Rows have wire keys, and ranges have engine keys. */
-export interface BulkRequests {
+export interface BulkRequests extends IngestRequests {
   /** Writes committed versions without a transaction. Without keys it only checks that the store leads the region. */
   KvIngest: {
     readonly context: RequestContext; readonly commitTs: Ts; readonly rows: PackedRows; readonly deletes: readonly Uint8Array[]
@@ -60,7 +61,7 @@ export interface BulkRequests {
   PdIngest: { readonly afterTs: Ts; readonly rows: PackedRows }
 }
 
-export interface BulkResponses {
+export interface BulkResponses extends IngestResponses {
   KvIngest: { readonly errors: readonly KeyError[] }
   RawIngest: { readonly kind?: undefined }
   /** Values are in their stored form (rawkv/codec.ts). `resume`: the next page's start, or undefined at the end of the range or region. */

@@ -47,6 +47,8 @@ export const features = {
   delegatedSnapshots: 1n << 22n,
   /** PD stores that the cluster has had three nodes, and then keeps the voters of a region on different nodes. */
   nodes: 1n << 23n,
+  /** Replicas stage files and ingest them at a Raft entry, and a follower can request a Raft snapshot. */
+  sstIngest: 1n << 27n,
 } as const satisfies Readonly<Record<string, bigint>>
 export type Feature = keyof typeof features
 

@@ -476,7 +476,7 @@ export interface Hello {
 export const FrameKind = {
   Hello: 1, Raft: 2, ProtocolError: 3, Cancel: 4, Proof: 5,
   RawGet: 16, RawPut: 17, RawDelete: 18, RawBatchGet: 19, RawBatchPut: 20, RawBatchDelete: 21, RawScan: 22,
-  RawDeleteRange: 23, RawCas: 24, RawGetTtl: 25,
+  RawDeleteRange: 23, RawCas: 24, RawGetTtl: 25, StageRows: 26, IngestFiles: 27, PrepareIngest: 28, ReadStagedFile: 29, RequestSnapshot: 30,
   SplitRegion: 32, TransferLeader: 33, ListPeers: 34, SnapshotBegin: 40, SnapshotChunk: 41, SnapshotEnd: 42, WarmLog: 43, SurveyStore: 48,
   CompactRange: 39, Configure: 99, DelegateSnapshot: 47,
   CheckRegion: 35, GetDigest: 36, SurveyReplicas: 37, Salvage: 38, StoreVitals: 49, KvIngest: 44, RawIngest: 45, RawExport: 46,

@@ -57,9 +57,9 @@ async function paged(fields: Sent<Request>, whole: KeyRange, onLock?: (response:
   }
 }
 
-void t.test('the reads of IMPORT INTO are refused, and those of other internal work are not', async t => {
+void t.test('the reads of IMPORT INTO and of other internal work are served', async t => {
   const from = (source: string): Promise<Response> => send({ context: { ...context, requestSource: Buffer.from(source) } })
-  t.match((await from('leader_internal_ImportInto')).otherError, /does not support IMPORT INTO/)
+  t.equal((await from('leader_internal_ImportInto')).otherError, '')
   t.equal((await from('internal_ddl')).otherError, '')
 })
 

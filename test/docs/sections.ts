@@ -14,7 +14,7 @@ import { examples } from './examples.js'
 const root = fileURLToPath(new URL('../../../', import.meta.url))
 export const pagePath = `${root}docs/wire-protocol.md`
 const schemaText = ['common', 'kv', 'txn', 'pd', 'pd_members', 'schedule', 'raft', 'snapshot', 'survey', 'upkeep', 'vitals', 'bulk',
-  'query'].map(name => ({
+  'ingest', 'query'].map(name => ({
   name, text: readFileSync(`${root}schemas/${name}.fbs`, 'utf8'),
 }))
 

@@ -1,24 +1,36 @@
 import { randomBytes } from 'node:crypto'
-import { readdirSync } from 'node:fs'
+import { copyFileSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import t from 'tap'
 import { encodeBytes } from '../../src/common/memcomparable.js'
+import type { Ts } from '../../src/common/ids.js'
+import { Cf } from '../../src/engine/api.js'
+import { BatchWriter } from '../../src/engine/batch-writer.js'
+import { openRocksEngine } from '../../src/engine/rocks-engine.js'
+import { versionKey } from '../../src/mvcc/keys.js'
 import type * as pb from '../../src/gateway/generated/import_sstpb.js'
 import type { Context } from '../../src/gateway/generated/kvrpcpb.js'
 import type { PDService } from '../../src/gateway/generated/pdpb.js'
 import type { TikvService } from '../../src/gateway/generated/tikvpb.js'
 import { codecOf } from '../../src/gateway/grpc/proto-codec.js'
 import type { Sent } from '../../src/gateway/grpc/proto-codec.js'
-import { Uploads } from '../../src/gateway/import/uploads.js'
-import type { Env } from '../../src/common/env.js'
 import { startCluster } from '../../src/server/cluster.js'
-import { scratchDisk } from '../../src/server/data/scratch-disk.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import { answersOf, GrpcClient } from './grpc-client.js'
 
 const anyPort = '127.0.0.1:0'
-const cluster = await startCluster({ stores: 1, storeConfig: { 'server.grpc-addr': anyPort }, pdConfig: { 'grpc-addr': anyPort } })
+const folder = mkdtempSync(join(tmpdir(), 'karst-import-'))
+const backups = join(folder, 'backups')
+mkdirSync(backups)
+const cluster = await startCluster({
+  stores: 1, dataDir: join(folder, 'cluster'), storeConfig: { 'server.grpc-addr': anyPort }, pdConfig: { 'grpc-addr': anyPort },
+})
 const client = cluster.client()
-t.teardown(() => cluster.close())
+t.teardown(async () => {
+  await cluster.close()
+  rmSync(folder, { recursive: true })
+})
 const text = (bytes: Uint8Array): string => Buffer.from(bytes).toString('latin1')
 
 /** A client of one key layout. */
@@ -40,7 +52,7 @@ class Importer {
   context(name: string): Promise<Sent<Context>> {
     return waitFor('a leader', patienceMs, async () => {
       const { region, leader: peer } = await this.pd.call('GetRegion', { regionKey: encodeBytes(this.key(name)) })
-      const context = { regionId: region?.id, regionEpoch: region?.regionEpoch, peer, apiVersion: this.prefix[0] === 'x' ? 2 : 0 }
+      const context = { regionId: region?.id, regionEpoch: region?.regionEpoch, peer, apiVersion: 'xr'.includes(this.prefix[0]!) ? 2 : 0 }
       return (await this.kv.call('ReadIndex', { context })).regionError === undefined ? context : undefined
     })
   }
@@ -60,6 +72,25 @@ class Importer {
     const context = await this.context(rows[0]![0])
     const { metas: ssts, error } = await this.write(context, commitTs ?? await client.pd.tso(1), rows)
     return (error ?? (await this.sst.call('MultiIngest', { context, ssts })).error)?.message
+  }
+
+  /** Downloads files as BR does, and ingests them together. @returns the first error's message */
+  async restore(name: string, requests: readonly Sent<pb.DownloadRequest>[]): Promise<string | undefined> {
+    const context = await this.context(name)
+    const ssts: Sent<pb.SSTMeta>[] = []
+    for (const request of requests) {
+      const cfName = request.name!.includes('write') ? 'write' : 'default'
+      const sst = { uuid: randomBytes(16), cfName, regionId: context.regionId, regionEpoch: context.regionEpoch, ...request.sst }
+      const { error, isEmpty } = await this.sst.call('Download', { ...request, sst, storageBackend: { local: { path: backups } } })
+      if (error !== undefined) return error.message
+      if (!isEmpty) ssts.push(sst)
+    }
+    return (await this.sst.call('MultiIngest', { context, ssts })).error?.message
+  }
+
+  async rawScan(name: string): Promise<string[][]> {
+    const { kvs } = await this.kv.call('RawScan', { context: await this.context(name), startKey: this.key(name), endKey: this.key(`${name}~`), limit: 99 })
+    return kvs.map(({ key, value }) => [text(key).slice(this.prefix.length), text(value)])
   }
 
   async scan(name: string): Promise<string[][]> {
@@ -147,23 +178,93 @@ await t.test('an ingest into a watched range is refused', async t => {
   await next
 })
 
-await t.test('uploads are bounded, leave no file, and expire', async t => {
-  const timers = new Set<() => void>()
-  const setTimer = (_ms: number, run: () => void): unknown => timers.add(run) && { cancel: () => timers.delete(run) }
-  const folder = t.testdir()
-  const limits = { uploadsMax: 2, bytesMax: 10, freeBytesMin: 0, idleMs: 1 }
-  const uploads = new Uploads({ setTimer } as Env, scratchDisk(folder), limits)
-  const [first, second] = [uploads.create('a', 1), uploads.create('b', 1)]
-  t.throws(() => uploads.create('c', 1), /2 uploads are open/)
-  await uploads.append(first, new Uint8Array(6))
-  await t.rejects(uploads.append(second, new Uint8Array(6)), /12 bytes, at most 10/)
-  await second.file
-  t.same(readdirSync(folder), [])
-  t.equal(uploads.take('a'), undefined, 'an incomplete upload cannot be ingested')
-  for (const run of [...timers]) run()
-  t.equal(uploads.count, 0)
-  await t.rejects(uploads.append(first, new Uint8Array(1)), /idle for too long/)
-  const full = new Uploads({ setTimer } as Env, scratchDisk(folder), { ...limits, freeBytesMin: Infinity })
-  await t.rejects(full.append(full.create('a', 1), new Uint8Array(1)), /add space/)
-  full.close()
+/** Writes an SST file with TiKV's data prefix. The engine's own writer serves for that: a part of a staged file is a plain SST file. */
+async function writeSst(name: string, rows: readonly (readonly [key: Uint8Array, value: string])[]): Promise<void> {
+  const path = mkdtempSync(join(folder, 'writer-'))
+  const engine = openRocksEngine({ path })
+  engine.ingestFiles.list()
+  const [writer, batch] = [engine.ingestFiles.create(), new BatchWriter()]
+  for (const [key, value] of rows) batch.put(Cf.Default, Buffer.concat([Buffer.from('z'), key]), Buffer.from(value, 'latin1'))
+  writer.add(batch.finish(), () => {})
+  await new Promise(resolve => { writer.seal(new Uint8Array(), resolve) })
+  copyFileSync(join(path, 'ingest', '1-0-0'), join(backups, name))
+  await engine.close()
+}
+
+const versioned = (key: Uint8Array, ts: number): Uint8Array => versionKey(encodeBytes(key), BigInt(ts) as Ts)
+const long = 'long'.repeat(100)
+/** Commit records with the start timestamp 300, which is the varint ac 02. */
+const writeBackup = (name: string, { key }: Pick<Importer, 'key'>): Promise<unknown> => Promise.all([
+  writeSst(`${name}_write.sst`, [
+    [versioned(key('f9'), 400), 'P\xac\x02v\x05other'], [versioned(key('g1'), 400), 'P\xac\x02v\x05shortS\x01'],
+    [versioned(key('g2'), 400), 'P\xac\x02'], [versioned(key('g3'), 400), 'D\xac\x02'], [versioned(key('g4'), 400), 'P\xac\x02v\x00'],
+    [versioned(key('g5'), 400), 'P\xac\x02v\x03end'],
+  ]),
+  writeSst(`${name}_default.sst`, [[versioned(key('g2'), 300), long]]),
+])
+
+for (const [layout, importer] of Object.entries(layouts)) {
+  await t.test(`Download rewrites and converts TiKV's files in the ${layout} layout`, async t => {
+    await writeBackup(layout, { key: name => importer.key(name) })
+    const files = (request: Sent<pb.DownloadRequest>): Sent<pb.DownloadRequest>[] =>
+      ['write', 'default'].map(cf => ({ ...request, name: `${layout}_${cf}.sst` }))
+    const into = (prefix: string, newTimestamp = 0n): Sent<pb.DownloadRequest>[] => files({
+      requestType: 1, rewriteRule: { oldKeyPrefix: importer.key('g'), newKeyPrefix: importer.key(prefix), newTimestamp },
+      sst: { range: { start: importer.key(prefix), end: importer.key(`${prefix}5`) } },
+    })
+    t.equal(await importer.restore('h', into('hhhhhhhhh')), undefined)
+    t.same(await importer.scan('h'), [['hhhhhhhhh1', 'short'], ['hhhhhhhhh2', long], ['hhhhhhhhh4', '']])
+    await importer.import([['i1', 'old'], ['i3', 'old']])
+    t.equal(await importer.restore('i', into('i', await client.pd.tso(1))), undefined)
+    t.same(await importer.scan('i'), [['i1', 'short'], ['i2', long], ['i4', '']], 'an incremental backup gets a new timestamp')
+    t.equal(await importer.restore('g', files({ isRawKv: true, sst: { range: { start: encodeBytes(importer.key('g2')) } } })), undefined)
+    t.same(await importer.scan('g'), [['g2', long], ['g4', ''], ['g5', 'end']], 'br restore txn')
+  })
+}
+
+await t.test('raw rows are downloaded and written in both views', async t => {
+  const raw = new Importer(false, 'r\0\0\0')
+  await writeSst('1_default.sst', [[v1.key('j1'), 'one'], [v1.key('j2'), 'two'], [v1.key('j3'), 'beyond']])
+  await writeSst('2_default.sst', [
+    [versioned(raw.key('j1'), 9), 'one\0'], [versioned(raw.key('j1'), 8), 'older\0'], [versioned(raw.key('j2'), 9), 'two\0\0\0\x7f\0\0\0\0\x01'],
+    [versioned(raw.key('j3'), 9), '\x02'], [versioned(raw.key('j4'), 9), 'expired\0\0\0\0\0\0\0\x01\x01'],
+  ])
+  const bounded = { range: { end: v1.key('j3') }, endKeyExclusive: true }
+  t.match(await v1.restore('j', [{ name: '1_default.sst', isRawKv: true, sst: { ...bounded, apiVersion: 1 } }]), /raw rows of API V1 with TTL/)
+  t.equal(await v1.restore('j', [{ name: '1_default.sst', isRawKv: true, sst: bounded }]), undefined)
+  t.equal(await raw.restore('j', [{ name: '2_default.sst', isRawKv: true }]), undefined)
+  for (const importer of [v1, raw]) {
+    t.same(await importer.rawScan('j'), [['j1', 'one'], ['j2', 'two']])
+    const rawWrite = async (ttl: bigint): Promise<string | undefined> => {
+      const [context, stream] = [await importer.context('j'), importer.sst.stream('RawWrite')]
+      const codec = codecOf<pb.RawWriteRequest>('import_sstpb.RawWriteRequest')
+      stream.write(codec.encode({ meta: { uuid: randomBytes(16), regionId: context.regionId, regionEpoch: context.regionEpoch } }))
+      stream.end(codec.encode({ batch: { ttl, pairs: [{ key: importer.key('j1'), op: 1 }, { key: importer.key('j5'), value: Buffer.from('five') }] } }))
+      const { error, metas: ssts } = (await answersOf<pb.WriteResponse>(stream, 'import_sstpb.WriteResponse', Infinity))[0]!
+      return (error ?? (await importer.sst.call('MultiIngest', { context, ssts })).error)?.message
+    }
+    if (importer === v1) t.match(await rawWrite(1_000n), /no TTL/)
+    t.equal(await rawWrite(importer === v1 ? 0n : 1_000n), undefined)
+    t.same(await importer.rawScan('j'), [['j2', 'two'], ['j5', 'five']])
+  }
+  const { ttl } = await raw.kv.call('RawGetKeyTTL', { context: await raw.context('j'), key: raw.key('j5') })
+  t.ok(ttl > 500n && ttl < 1_100n)
+})
+
+await t.test('a bad backup file is refused with its name, and the speed limit holds', async t => {
+  writeFileSync(join(backups, 'junk_write.sst'), randomBytes(3_000))
+  await writeSst('bad_write.sst', [[versioned(v1.key('k1'), 400), 'P\xac\x02v\x09cut']])
+  await writeSst('future_write.sst', [[versionKey(encodeBytes(v1.key('k1')), 1n << 62n as Ts), 'D\x01']])
+  await writeSst('hidden_write.sst', [[versioned(Buffer.from('x\xff\xff\xfek', 'latin1'), 400), 'D\x01']])
+  t.match(await v1.restore('k', [{ name: 'bad_write.sst' }]), /bad_write.sst.*invalid commit record/)
+  t.match(await v1.restore('k', [{ name: 'bad_write.sst', sst: { length: 7n } }]), /the backup lists 7/)
+  t.match(await v1.restore('k', [{ name: 'bad_write.sst', rewriteRule: { oldKeyPrefix: Buffer.from('u') } }]), /lacks the old prefix/)
+  t.match(await v1.restore('k', [{ name: 'absent_write.sst' }]), /absent_write.sst/)
+  t.match(await v1.restore('k', [{ name: 'future_write.sst' }]), /ahead of PD/)
+  t.match(await keyspace.restore('k', [{ name: 'hidden_write.sst' }]), /reserved keyspace/)
+  await v1.sst.call('SetDownloadSpeedLimit', { speedLimit: 7_500n })
+  const sinceMs = performance.now()
+  t.match(await v1.restore('k', [{ name: 'junk_write.sst' }]), /cannot restore .*junk_write.sst/)
+  t.ok(performance.now() - sinceMs > 250)
+  t.same(await v1.scan('k'), [])
 })

@@ -10,13 +10,14 @@ import type { RaftLog } from '../../src/engine/api.js'
 import { BatchWriter } from '../../src/engine/batch-writer.js'
 import { MemEngine } from '../../src/engine/mem-engine.js'
 import { garbageOf, versionRules, versionsAt } from '../../src/mvcc/gc.js'
+import { isDeleteRecord } from '../../src/mvcc/write.js'
 import { rawExpiring, storedLength, writeStored } from '../../src/rawkv/codec.js'
 import { casOperandLength, rawEvaluator, writeCasOperand } from '../../src/rawkv/evaluator.js'
 import { ApplyOp } from '../../src/store/api.js'
 import type { ApplyEvaluator, StoreApi, StoreConfig, StorePd, Topology } from '../../src/store/api.js'
 import { defaultStoreConfig } from '../../src/store/config.js'
 import { createStore } from '../../src/store/store.js'
-import type { CallOptions, CallResult, RpcChannel } from '../../src/transport/api.js'
+import type { CallOptions, CallResult, RpcChannel, RpcHandler, RpcHandlerContext, RpcHandlers } from '../../src/transport/api.js'
 import type { Operator, RaftEnvelope, ReceivedOperator, RegionBeat, RequestContext, RpcName, RpcResult, Requests, SplitIds } from '../../src/wire/messages.js'
 import { ownFeatures } from '../../src/wire/features.js'
 import { TestDisk, TestEnv, World } from '../pd/kit.js'
@@ -121,7 +122,7 @@ export class StoreCluster implements Pick<StorePd, 'askSplit'> {
     machine.log = machine.disk.open(env)
     const store = createStore({
       env, storeId: machine.id, engine: machine.engine, raftLog: machine.log,
-      evaluator: this.evaluatorOf(machine), expiring: rawExpiring, versions: { versionsAt, garbageOf },
+      evaluator: this.evaluatorOf(machine), expiring: rawExpiring, versions: { versionsAt, garbageOf, isDelete: isDeleteRecord },
       config: { ...defaultStoreConfig, ...small, ...this.config }, pd: this.#pd(machine),
       links: { send: (to, envelope) => this.#send(machine.id, to, envelope), flush: () => {} },
       bulkChannel: to => this.#channel(machine, to), ...(this.topology && { topology: this.topology }),
@@ -192,6 +193,11 @@ export class StoreCluster implements Pick<StorePd, 'askSplit'> {
         const { regionId: id, fromIndex } = request as Requests['WarmLog']
         machine.env.setTimer(options.timeoutMs, lose)
         return target.warmLog(id, fromIndex, () => { reply(undefined) })
+      }
+      const handler = (target.ingests.handlers as RpcHandlers)[name] as RpcHandler<N> | undefined
+      if (handler !== undefined) {
+        machine.env.setTimer(options.timeoutMs, lose)
+        return handler(request, result => { answer({ answered: true, result }) }, { nodeId: machine.id as number } as RpcHandlerContext)
       }
       if (name === 'SnapshotBegin') this.snapshots++
       const asked = request as Requests['SnapshotBegin'] & Requests['SnapshotChunk'] & Requests['SnapshotEnd']

@@ -18,13 +18,13 @@ import { hello, secret } from './real.js'
 const names = Object.keys(requests) as RpcName[]
 const peersOnly: readonly RpcName[] = [
   'SnapshotBegin', 'SnapshotChunk', 'SnapshotEnd', 'Bootstrap', 'AllocId', 'StoreHeartbeat', 'RegionHeartbeat', 'AskSplit', 'ReportSplit',
-  'ForwardHttp', 'WarmLog', 'DelegateSnapshot',
+  'ForwardHttp', 'WarmLog', 'DelegateSnapshot', 'PrepareIngest', 'ReadStagedFile', 'RequestSnapshot',
   'JoinMember', 'SurveyStore', 'ReportWaits', 'TellSafeTs', 'KvReadIndex', 'GreetMember', 'SyncRegions', 'GetDigest', 'SurveyReplicas', 'Salvage',
   'SyncHeat',
   'PollOperators',
 ]
 const adminsOnly: readonly RpcName[] =
-  ['KvIngest', 'RawIngest', 'PdExport', 'PdIngest',
+  ['KvIngest', 'RawIngest', 'StageRows', 'IngestFiles', 'PdExport', 'PdIngest',
     'AddOperator', 'SetPlacement', 'SetStoreLabels', 'ReplaceMember', 'AddMember', 'RemoveMember', 'TransferPdLeader', 'SetLeaderPriority',
     'ChangeScheduling', 'PutStore',
     'CompactRange', 'Configure']

@@ -2,6 +2,7 @@ import { emptyBytes, utf8 } from '../../src/common/bytes.js'
 import { peerId, regionId, ts } from '../../src/common/ids.js'
 import { PackedRows } from '../../src/common/rows.js'
 import type { BulkRequests, BulkResponses } from '../../src/wire/bulk-messages.js'
+import { ingestRequests, ingestResponses } from './ingest-samples.js'
 
 const context = { regionId: regionId(7), epoch: { confVer: 2, version: 3 }, peerId: peerId(8), timeoutMs: 1_000, extras: undefined }
 const key = utf8('x\0\0\0key')
@@ -17,6 +18,7 @@ export const bulkRequests: { readonly [N in keyof BulkRequests]: readonly BulkRe
   RawExport: [{ context, start: key, end: emptyBytes }],
   Export: [{ target, range }, { target: undefined, range: undefined }],
   PdExport: [{ after: Uint8Array.of(1) }],
+  ...ingestRequests,
   PdIngest: [{ afterTs: ts(1n << 60n), rows }],
 }
 
@@ -26,5 +28,6 @@ export const bulkResponses: { readonly [N in keyof BulkResponses]: readonly Bulk
   RawExport: [{ rows, resume: key }, { rows: PackedRows.of([]), resume: undefined }],
   Export: [{ errors: [], files: [file], digests: [{ keys: 2 ** 40, sum: 2 ** 32 - 1 }], resume: key, failure: 'why' }],
   PdExport: [{ rows }],
+  ...ingestResponses,
   PdIngest: [{}],
 }

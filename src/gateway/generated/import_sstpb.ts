@@ -1,10 +1,14 @@
 // Written by scripts/generate-protos.mjs.
+import type * as backup from './backup.js'
 import type * as errorpb from './errorpb.js'
 import type * as kvrpcpb from './kvrpcpb.js'
 import type * as metapb from './metapb.js'
 
 export interface ImportSSTService {
   Write: { readonly request: WriteRequest; readonly response: WriteResponse; readonly kind: 'clientStream' }
+  RawWrite: { readonly request: RawWriteRequest; readonly response: WriteResponse; readonly kind: 'clientStream' }
+  Download: { readonly request: DownloadRequest; readonly response: DownloadResponse; readonly kind: 'unary' }
+  SetDownloadSpeedLimit: { readonly request: SetDownloadSpeedLimitRequest; readonly response: Empty; readonly kind: 'unary' }
   Ingest: { readonly request: IngestRequest; readonly response: IngestResponse; readonly kind: 'unary' }
   MultiIngest: { readonly request: MultiIngestRequest; readonly response: IngestResponse; readonly kind: 'unary' }
   DuplicateDetect: { readonly request: DuplicateDetectRequest; readonly response: DuplicateDetectResponse; readonly kind: 'serverStream' }
@@ -33,7 +37,9 @@ export interface SSTMeta {
   readonly cfName: string
   readonly regionId: bigint
   readonly regionEpoch: metapb.RegionEpoch | undefined
+  readonly endKeyExclusive: boolean
   readonly totalKvs: bigint
+  readonly totalBytes: bigint
   readonly apiVersion: number
 }
 
@@ -56,6 +62,45 @@ export interface WriteRequest {
 export interface WriteResponse {
   readonly error: Error | undefined
   readonly metas: readonly SSTMeta[]
+}
+
+export interface RawWriteBatch {
+  readonly ttl: bigint
+  readonly pairs: readonly Pair[]
+}
+
+export interface RawWriteRequest {
+  readonly meta: SSTMeta | undefined
+  readonly batch: RawWriteBatch | undefined
+}
+
+export interface RewriteRule {
+  readonly oldKeyPrefix: Uint8Array
+  readonly newKeyPrefix: Uint8Array
+  readonly newTimestamp: bigint
+  readonly ignoreAfterTimestamp: bigint
+  readonly ignoreBeforeTimestamp: bigint
+}
+
+export interface DownloadRequest {
+  readonly sst: SSTMeta | undefined
+  readonly name: string
+  readonly rewriteRule: RewriteRule | undefined
+  readonly storageBackend: backup.StorageBackend | undefined
+  readonly isRawKv: boolean
+  readonly cipherInfo: backup.CipherInfo | undefined
+  readonly requestType: number
+}
+
+export interface DownloadResponse {
+  readonly range: Range | undefined
+  readonly isEmpty: boolean
+  readonly error: Error | undefined
+  readonly length: bigint
+}
+
+export interface SetDownloadSpeedLimitRequest {
+  readonly speedLimit: bigint
 }
 
 export interface IngestRequest {

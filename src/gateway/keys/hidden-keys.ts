@@ -15,6 +15,8 @@ const pointKeys: { readonly [N in RpcName]?: (request: Requests[N]) => Keys } = 
   RawGetTtl: ({ key }) => [key], RawBatchGet: ({ keys }) => keys.unpack(), RawBatchDelete: ({ keys }) => keys,
   RawBatchPut: ({ pairs }) => keysOf(pairs), RawScan: ({ start }) => [start], RawDeleteRange: ({ start }) => [start],
   KvGet: ({ keys }) => keys, KvBufferGet: ({ keys }) => keys, KvPrewrite: ({ mutations }) => keysOf(mutations),
+  // The gateway checks the keyspace of staged versions itself.
+  StageRows: ({ commitTs, rows }) => commitTs === 0n ? keysOf(rows.unpack()) : [],
   KvFlush: ({ mutations }) => keysOf(mutations), KvPessimisticLock: ({ keys }) => keysOf(keys),
 }
 

@@ -24,8 +24,6 @@ const batchedTasksMax = 64
 /** A new leader needs a timestamp from PD before it can read. Waiting here is much shorter than a client's back-off. */
 const syncPauseMs = 5
 const syncPausesMax = 400
-/** Every form of IMPORT INTO first checks that its table is empty, under this request source. Its later calls are those of ADD INDEX. */
-const importSource = Buffer.from('internal_ImportInto')
 
 export function coprocessorCommands(calls: StoreCalls, service: Coprocessor | undefined): Pick<UnaryCalls<TikvService>, 'Coprocessor'> {
   const cancels = new CallCancels()
@@ -88,17 +86,11 @@ function batched(request: coprocessor.Request, { regionId, regionEpoch, peer, ra
   return withFields(request, { context, ranges, pagingSize: 0n, isCacheEnabled: false })
 }
 
-/** client-go may put the kind of replica in front of the source. */
-const isImport = (source: Uint8Array): boolean => Buffer.from(source.buffer, source.byteOffset, source.length).includes(importSource)
-
 /** @throws Refused */
 function requestIn(calls: StoreCalls, request: coprocessor.Request, { arrivedAtMs, call }: Caller): CoprocessorRequest {
   const { tp, data, ranges, startTs, pagingSize, isCacheEnabled, cacheIfMatchVersion } = request
   const codec = txnCodecOf(calls.bareKeys, request.context)
   const context = calls.contextOf(request.context)
-  if (isImport(request.context?.requestSource ?? emptyBytes)) {
-    refuse('karst does not support IMPORT INTO: use LOAD DATA or INSERT ... SELECT')
-  }
   if (startTs === 0n) refuse('the coprocessor request has no start_ts: set it in the request, not in the plan')
   if (ranges.length > rangesMax) throw new Refused({ kind: 'LimitExceeded', limit: 'rangesMax', actual: ranges.length, max: rangesMax })
   return {

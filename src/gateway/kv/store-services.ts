@@ -11,7 +11,7 @@ import type { ForwarderTls } from '../grpc/forwarder.js'
 import { GrpcServer } from '../grpc/grpc-server.js'
 import type { Caller, UnaryCalls } from '../grpc/grpc-server.js'
 import { addImportService } from '../import/import-service.js'
-import type { Uploads } from '../import/uploads.js'
+import type { ImportPorts } from '../import/staging.js'
 import { withLargeBatches } from './large-batches.js'
 import { largeRequests } from './large-requests.js'
 import { lockWaitCommands } from './lock-waits.js'
@@ -37,7 +37,7 @@ export interface StoreGrpcOptions extends StoreCallsOptions, BackupServiceOption
   readonly destroyRange: DestroyRange
   readonly coprocessor?: Coprocessor
   /** Without it the port has no ImportSST service. */
-  readonly uploads?: Uploads
+  readonly imports?: ImportPorts
   /** The addresses at which the cluster's stores serve this port's key view. Calls are forwarded to these only. Default: none. */
   readonly storeAddresses?: () => Promise<readonly string[]>
   readonly tls?: ForwarderTls | undefined
@@ -55,7 +55,7 @@ export function storeServices(options: StoreGrpcOptions): GrpcServer {
   const points = new PointCommands(options, running)
   const server = new GrpcServer(env, { oversizedBytesMax: batchBytesMax * 4 / 3, forwardTo: storeAddresses, tls: options.tls })
   server.add<TikvService>('tikvpb.Tikv', commands, { BatchCommands: batchCommands(env, commands, points) }, largeRequests)
-  if (options.uploads !== undefined) addImportService(server, calls, options.uploads)
+  if (options.imports !== undefined) addImportService(server, env, calls, options.imports)
   addBackupService(server, options)
   addUnsupportedServices(server)
   return server

@@ -296,6 +296,18 @@ const heartbeatFields: readonly Field[] = [
     doc: 'Time without reads or writes after which a region hibernates.',
   },
   {
+    key: 'import.max-bytes-per-sec', kind: 'size', default: initial.ingestBytesPerSecond, min: 64 * kib, max: 64 * gib,
+    doc: 'Rate limit for the rows that this store stages for imports and restores. An eighth of it applies while the store serves clients.',
+  },
+  {
+    key: 'import.max-staged-size', kind: 'size', default: initial.stagedBytesMax, min: 64 * kib, max: 1_024 * gib,
+    doc: 'Limit on the uncompressed size of the files that wait to be ingested.',
+  },
+  {
+    key: 'import.staged-file-timeout', kind: 'duration', default: initial.ingestIdleMs, min: 10 * second, max: 24 * 60 * minute,
+    doc: 'Time after which a staged file that nobody writes or ingests is removed.',
+  },
+  {
     key: 'server.snap-io-max-bytes-per-sec', kind: 'size', default: initial.snapshotBytesPerSecond, min: 64 * kib, max: 64 * gib,
     doc: 'Bandwidth limit for snapshots sent by this store. While it serves clients, snapshots for regions that are not missing a replica '
       + 'get a fifth of it, or 20 MiB/s if that is more.',
@@ -339,6 +351,7 @@ const liveKeys = new Set([
   'coprocessor.region-split-keys', 'coprocessor.region-max-keys', 'split.qps-threshold', 'split.detect-times',
   'raftstore.split-region-check-tick-interval', 'raftstore.pd-heartbeat-tick-interval', 'raftstore.pd-store-heartbeat-tick-interval',
   'raftstore.peer-stale-state-check-interval', 'raftstore.hibernate-timeout', 'server.snap-io-max-bytes-per-sec',
+  'import.max-bytes-per-sec', 'import.max-staged-size', 'import.staged-file-timeout',
   'server.concurrent-send-snap-limit', 'server.snap-chunk-size', 'server.time-requests', 'server.slow-log-threshold',
   'security.redact-info-log', 'coprocessor.task-memory-limit',
 ])
@@ -469,6 +482,8 @@ function raftConfig(values: ConfigValues): StoreConfig {
     logGcTickMs: raftstore('raft-log-gc-tick-interval'),
     logGcCountLimit: raftstore('raft-log-gc-count-limit'), logGcBytesLimit: raftstore('raft-log-gc-size-limit'),
     idleFlushMs: raftstore('idle-flush-interval'), snapshotChunkBytes: values.number('server.snap-chunk-size'),
+    ingestBytesPerSecond: values.number('import.max-bytes-per-sec'), stagedBytesMax: values.number('import.max-staged-size'),
+    ingestIdleMs: values.number('import.staged-file-timeout'),
     snapshotBytesPerSecond: values.number('server.snap-io-max-bytes-per-sec'),
     snapshotConcurrencyMax: values.number('server.concurrent-send-snap-limit'),
     regionHeartbeatMs: raftstore('pd-heartbeat-tick-interval'), storeHeartbeatMs: raftstore('pd-store-heartbeat-tick-interval'),

@@ -12,7 +12,7 @@ export const storeRequests = [
   'KvCheckSecondaryLocks', 'KvCommit', 'KvCleanup', 'KvBatchRollback', 'KvScanLock', 'KvResolveLock', 'KvFlush', 'KvBufferGet', 'KvInspect',
   'KvDeleteRange', 'ReportWaits', 'ListLockWaits', 'SurveyLocks', 'KvReadIndex', 'TellSafeTs', 'GetSafeTs', 'KvWatch',
   'SplitRegion', 'TransferLeader', 'ListPeers', 'SnapshotBegin', 'SnapshotChunk', 'SnapshotEnd', 'WarmLog', 'Ping',
-  'DelegateSnapshot',
+  'DelegateSnapshot', 'StageRows', 'IngestFiles', 'PrepareIngest', 'ReadStagedFile', 'RequestSnapshot',
   'CheckRegion', 'GetDigest', 'SurveyReplicas', 'Salvage', 'CompactRange', 'StoreVitals', 'KvIngest', 'RawIngest', 'RawExport',
   'GetRegion', 'GetPreviousRegion',
 ] as const satisfies readonly RpcName[]

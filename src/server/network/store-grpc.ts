@@ -1,11 +1,12 @@
 import type { Socket } from 'node:net'
+import { emptyBytes } from '../../common/bytes.js'
 import type { Env } from '../../common/env.js'
 import type { StoreId } from '../../common/ids.js'
 import type { Coprocessor } from '../../coprocessor/api.js'
 import type { Exports } from '../../gateway/backup/api.js'
 import type { ExternalStorages } from '../../gateway/backup/storage.js'
 import { around, hiding } from '../../gateway/keys/hidden-keys.js'
-import { Uploads } from '../../gateway/import/uploads.js'
+import type { Staging } from '../../gateway/import/staging.js'
 import { addressOn, bareKeysOf, recordedView, viewOf } from '../../gateway/keys/key-view.js'
 import type { KeyView, Port } from '../../gateway/keys/key-view.js'
 import type { StoreGrpcOptions } from '../../gateway/kv/store-services.js'
@@ -17,7 +18,6 @@ import { advertised, hostOf, portOf } from './advertise.js'
 import type { StoreSettings } from '../config/store-schema.js'
 import { openConnection } from '../connection.js'
 import type { Connection } from '../connection.js'
-import { scratchDisk } from '../data/scratch-disk.js'
 import type { DiagnosedNode } from '../diagnostics/service.js'
 import { refusalLog } from './counted-log.js'
 import { ConnectionSlots, listenGrpc } from './grpc-listener.js'
@@ -45,6 +45,8 @@ export interface StoreGrpcHost {
   readonly coprocessor: Coprocessor
   readonly exports: Exports
   readonly external: ExternalStorages
+  /** Undefined until the store has started. */
+  readonly staging: () => Staging | undefined
   /** 0 until the store has joined its cluster. */
   readonly storeId: () => StoreId | 0
   readonly clusterId: () => bigint
@@ -131,9 +133,10 @@ export class StoreGrpc {
       }
       const storeAddresses = async (): Promise<readonly string[]> =>
         (await this.#connect().pd.getStores()).filter(({ state }) => state !== 'tombstone').map(store => addressOn(port, store))
+      const reservedPrefix = (): Uint8Array => hidden && isHiding() ? hidden.raw(emptyBytes) : emptyBytes
       const { addDiagnostics } = await import('../diagnostics/service.js')
       return addDiagnostics(storeServices({
-        coprocessor: this.#host.coprocessor, uploads: this.#opened.keep(new Uploads(env, scratchDisk(this.#host.folder))),
+        coprocessor: this.#host.coprocessor, imports: { external: this.#host.external, staging: this.#host.staging, reservedPrefix },
         exports: this.#host.exports, external: this.#host.external, hiddenKeys: () => isHiding() ? hidden : undefined,
         env, handlers: hidden ? hiding(handlers, hidden, isHiding) : handlers, storeId, clusterId, destroyRange, storeAddresses,
         bareKeys, ...(tls && { tls: { dialOptions: (host: string) => tls.credentials.dialOptions(host), problemOf: dialProblem } }),

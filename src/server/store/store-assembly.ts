@@ -7,6 +7,7 @@ import { createPdClient } from '../../client/pd-client.js'
 import { LogStateKind } from '../../engine/api.js'
 import type { Engine, RaftLog } from '../../engine/api.js'
 import { garbageOf, versionsAt } from '../../mvcc/gc.js'
+import { isDeleteRecord } from '../../mvcc/write.js'
 import type { PdClient } from '../../pd/api.js'
 import { rawExpiring } from '../../rawkv/codec.js'
 import { rawEvaluator } from '../../rawkv/evaluator.js'
@@ -272,7 +273,7 @@ export class StoreAssembly {
     return createStore({
       env, storeId, engine, raftLog, links: worsen?.(links) ?? links, pd: adapter, topology, checksum,
       bulkChannel: to => directory.bulkChannel(to), evaluator: rawEvaluator, expiring: rawExpiring, ttlClock: clock,
-      versions: { versionsAt, garbageOf }, config, onFatal,
+      versions: { versionsAt, garbageOf, isDelete: isDeleteRecord }, config, onFatal,
       validateBoundary: key => validateBoundary(key, allowsTidb()),
       validateSplitKey: key => this.#v1.exist ? validateTxnBoundary(key) : undefined,
       boundaryOf: row => {

@@ -262,7 +262,7 @@ export class StoreNode implements StorePageSource {
     const grpc = this.#grpc = new StoreGrpc({
       env: this.env, handlers, storeId: () => this.storeId, clusterId: () => this.clusterId,
       name: this.#options.name, log: this.#options.log, settings, address: this.address, coprocessor, tls: this.#tls,
-      folder, exports, external,
+      folder, exports, external, staging: () => this.store?.ingests,
       diagnosed: { folder, adminHosts: settings.adminHosts, recentLog: this.#recentLog, logFile: () => this.config?.ownLogFile ?? '' },
     }, this.#keeper?.standardView)
     this.#closers.add(() => { grpc.close() })

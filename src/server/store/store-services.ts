@@ -5,10 +5,12 @@ import type { Ts } from '../../common/ids.js'
 import { limits } from '../../common/limits.js'
 import { err, ok } from '../../common/result.js'
 import { tsZero } from '../../common/ts-codec.js'
-import { bulkRawHandlers } from '../../rawkv/bulk.js'
+import { bulkRawHandlers, checkRawRow } from '../../rawkv/bulk.js'
 import { createRawHandlers } from '../../rawkv/raw-service.js'
 import type { StoreApi, TtlClock } from '../../store/api.js'
 import type { RpcHandlers } from '../../transport/api.js'
+import { ingestFiles } from '../../txn/ingest/ingest-files.js'
+import { stageRows } from '../../txn/ingest/stage-rows.js'
 import type { Txns } from '../../txn/txn-service.js'
 import { surveyLocks } from '../pd/lock-survey.js'
 import { localRoutes } from './local-routes.js'
@@ -24,6 +26,9 @@ export function storeHandlers(store: StoreApi, env: Env, txns: Txns, ttlClock?: 
     ...createRawHandlers(store, env, ttlClock),
     ...bulkRawHandlers(store),
     ...txns.handlers,
+    ...store.ingests.handlers,
+    StageRows: stageRows(store, checkRawRow),
+    IngestFiles: ingestFiles({ ...txns.ingestGuards, store }),
     ...localRoutes(store),
     GetSafeTs: ({ start, end }, respond) => { respond(ok({ safeTs: lowestSafeTs(store, txns, start, end) })) },
     SurveyLocks: surveyLocks(store, env, txns),

@@ -8,7 +8,7 @@ import { leakedValue } from './version-book.js'
 /** Metrics of work in progress, which must be 0 on an idle store. */
 const endsInQuiet = [
   'store_parked_votes', 'store_pins', 'store_writes_pending', 'store_write_bytes_pending', 'store_apply_bytes_pending', 'snapshots_sending',
-  'snapshots_receiving', 'engine_reads_waiting', 'engine_damaged_files', 'store_peers_damaged',
+  'snapshots_receiving', 'engine_reads_waiting', 'engine_damaged_files', 'store_peers_damaged', 'ingest_staged_files',
 ]
 
 /**

@@ -5,6 +5,7 @@ import { LogStateKind } from '../../engine/api.js'
 import { MessageType } from '../../raft/types.js'
 import type { ConfState, Message } from '../../raft/types.js'
 import { decodeLogRecord } from '../../store/apply/state-records.js'
+import { isIngest } from '../../store/ingest/ingest-entry.js'
 import type { StoreApi } from '../../store/api.js'
 import type { PeerInfo, RaftEnvelope } from '../../wire/messages.js'
 import { OracleFailure } from '../failure.js'
@@ -99,6 +100,7 @@ export class ClusterOracles {
     this.#removals.onLog(ops)
     this.#changes.onLog(ops, this.view.nowMs())
     for (const op of ops) {
+      if (op.kind === 'entries') for (const { index } of op.entries.filter(isIngest)) this.audit.onIngestEntry(op.regionId, index)
       const record = op.kind === 'state' && op.stateKind === LogStateKind.Region ? decodeLogRecord(op.bytes) : undefined
       const isRemoved = record?.state === 'applying' && ops.some(one => one.kind === 'remove' && one.regionId === op.regionId)
       if (isRemoved) this.#amnesic.add(record.peerId)

@@ -258,7 +258,7 @@ function drawStoreConfig(random: SimRandom): StoreConfig {
     raftMessageBytesMax: random.pick([60, 400, 1 << 20])!, raftInflightMessagesMax: random.pick([1, 4, 256])!,
     logGcTickMs: random.pick([100, 1_000])!, logGcCountLimit: random.pick([3, 20, 200])!, idleFlushMs: random.pick([100, 700, 5_000])!,
     snapshotChunkBytes: random.pick([60, 256 << 10])!, regionHeartbeatMs: 1_000, storeHeartbeatMs: 700, peerStaleMs: 3_000,
-    snapshotConcurrencyMax: random.pick([1, 4])!, stableMs: 500,
+    snapshotConcurrencyMax: random.pick([1, 4])!, stableMs: 500, ingestIdleMs: 2_500,
   }
 }
 

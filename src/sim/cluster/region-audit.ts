@@ -52,6 +52,11 @@ export class RegionAudit {
   /** The last result per node, reused while its engine is unchanged. */
   readonly #looks = new Map<string, Look>()
 
+  /** `region:index` of the entries before an ingest. */
+  readonly #beforeIngest = new Set<string>()
+
+  onIngestEntry(regionId: number, index: number): void { this.#beforeIngest.add(`${regionId}:${index - 1}`) }
+
   get seen(): number { return this.#contents.size }
 
   /** Checks one store's engine. @returns its replicas */
@@ -138,6 +143,9 @@ export class RegionAudit {
     const known = this.#contents.get(`${regionId}:${index}`)
     if (known === undefined) {
       this.#contents.set(`${regionId}:${index}`, { hash, node })
+    } else if (known.hash !== hash && this.#beforeIngest.has(`${regionId}:${parseInt(index)}`) && !index.endsWith(':ingested')) {
+      // The engine has all rows of an ingest before it has the applied index. That is one more state, never a mixture.
+      this.#onContents(node, region, `${index}:ingested`, hash)
     } else if (known.hash !== hash) {
       throw new OracleFailure('replicas are equal at every applied index', file,
         `region ${regionId} at index ${index} (epoch ${epochOf(region)}): ${node} differs from ${known.node}`, [regionId])

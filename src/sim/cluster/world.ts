@@ -34,6 +34,7 @@ import { DiskFaults } from './disk-faults.js'
 import { Hosts, nodeIdAt } from './hosts.js'
 import { ClusterOracles } from './oracles.js'
 import { DelayedMessages } from './delayed-messages.js'
+import { Ingester } from './ingester.js'
 import { MergeFaults } from './merge-faults.js'
 import { ClientCrashes } from './client-crashes.js'
 import { PdHost, pdClientPort, pdMembers } from './pd-host.js'
@@ -96,6 +97,7 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
   readonly nodes: readonly SimNode[]
   readonly #disks: readonly SimDisk[]
   readonly prober: Prober
+  readonly #ingester: Ingester
   readonly pdProber: PdProber
   readonly replicaProber: ReplicaProber
   readonly clientCrashes: ClientCrashes = new ClientCrashes(this)
@@ -164,6 +166,7 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
     this.diskFaults = new DiskFaults(this, random.fork('disk-faults'))
     const prober = this.#machine('prober').boot()
     this.prober = new Prober(this, prober, plan.probeMs)
+    this.#ingester = new Ingester(this, prober)
     this.pdProber = new PdProber(this, prober, plan.pdProbeMs)
     this.replicaProber = new ReplicaProber(this, prober, this.#operatorPd, () => this.infos())
     this.pdMembers = new PdMembers(this, this.#operatorPd, this.pdHosts)
@@ -238,6 +241,7 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
     this.diskFaults.start()
     this.pdMembers.start()
     this.#checker.start()
+    this.#ingester.start()
     this.zoneActivity?.start()
     this.hosts?.start()
     for (const one of [this.prober, this.pdProber, this.letters, this.pdLetters, this.barriers, this.placement]) one.start()
@@ -253,6 +257,7 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
     for (const one of [this.prober, this.pdProber, this.letters, this.pdLetters, this.barriers, this.placement]) one.stop()
     for (const client of this.clients) client.stop()
     this.transactions.stop()
+    this.#ingester.stop()
     this.diskFaults.heal()
     this.zoneActivity?.heal()
     this.nemesis.heal()

@@ -16,6 +16,7 @@ import type { ApplyEvaluator, DiskTimes } from '../api.js'
 import { decodeMembersContext, decodeSplit, EntryFlag, entryHeaderBytes, EntryKind, readEntryHeader } from './entry.js'
 import type { SplitPart } from './entry.js'
 import { initialLog, storeLimits } from '../config.js'
+import { takesIngest } from '../ingest/ingest-entry.js'
 import { changedRegion } from '../membership/members.js'
 import { encodeMergeFacts, inheritedFacts, isMergeKind, noMerges } from '../merge/merge-records.js'
 import type { MergeFacts } from '../merge/merge-records.js'
@@ -63,6 +64,8 @@ export type Applied =
   /** A membership change. `change` is undefined if it had no effect. `peers` are the subjects of its changes, in order. */
   | { readonly kind: 'conf'; readonly change: ConfChangeV2 | undefined; readonly peers: readonly PeerRef[] }
   | { readonly kind: 'empty' }
+  /** The entry's files took effect. The caller has ingested them before it applied the entry. */
+  | { readonly kind: 'ingest' }
   /** A consistency check: the engine has all earlier entries of the region, and no later one. */
   | { readonly kind: 'check'; readonly region: Region }
   /** The entry needs rows that this replica cannot read. It changed nothing, and no later entry can be applied. */
@@ -282,6 +285,7 @@ export class Applier {
     if (state.merge.merging !== undefined) return { kind: 'stale' }
     if (header.kind === EntryKind.Check) return { kind: 'check', region: state.region }
     if (header.kind === EntryKind.Split) return this.#split(state, decodeSplit(entry.data))
+    if (header.kind === EntryKind.Ingest) return { kind: takesIngest(state, entry) ? 'ingest' : 'stale' }
     if (header.kind !== EntryKind.Data) throw new StorageError('corruption', `raft entry of kind ${header.kind}`)
     const records = entry.data.subarray(entryHeaderBytes)
     if (header.flags & EntryFlag.Conditional) return this.#conditional(records, header.wallMs)

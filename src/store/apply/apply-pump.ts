@@ -5,6 +5,7 @@ import type { Entry, Message } from '../../raft/types.js'
 import type { Applied, ApplyWork, ReplicaState } from './applier.js'
 import { storeLimits } from '../config.js'
 import { EntryKind } from './entry.js'
+import { isIngest } from '../ingest/ingest-entry.js'
 import { isCommitMerge } from '../merge/merge-records.js'
 import type { Peer } from '../peer/peer.js'
 import { epochNotMatch } from '../requests.js'
@@ -126,8 +127,7 @@ export class ApplyPump {
       if (applier.handedBytes >= this.#shared.config.applyPendingBytesMax) return false
       const entry = entries[work.at]!
       const isMerge = isCommitMerge(entry)
-      if ((entry.type !== EntryType.Normal || isMerge) && !this.#isProven(peer, entry)) return false
-      if (peer.commitUnsaved && isAdmin(entry)) this.#events.saveCommit(peer)
+      if (isAdmin(entry) && !this.#admits(peer, entry, isMerge)) return false
       const source = isMerge ? this.#events.sourceOf(peer, entry) : undefined
       if (source === 'wait') return false
       const applied = applier.apply(state, entry, source)
@@ -143,9 +143,18 @@ export class ApplyPump {
     return true
   }
 
+  /** Whether an entry that is not a client write can be applied now. */
+  #admits(peer: Peer, entry: Entry, isMerge: boolean): boolean {
+    if ((entry.type !== EntryType.Normal || isMerge || isIngest(entry)) && !this.#isProven(peer, entry)) return false
+    if (!this.#shared.ingests.admits(peer, entry)) return false
+    if (peer.commitUnsaved) this.#events.saveCommit(peer)
+    return true
+  }
+
   /**
    * A membership change is applied only when its commit index is durable in the local log. Once others learn of the change, directly or
-   * through PD, they destroy peers permanently. The same holds for a CommitMerge, which destroys the local source peer.
+   * through PD, they destroy peers permanently. The same holds for a CommitMerge, which destroys the local source peer, and
+   * for an ingest, whose rows are durable at once.
    */
   #isProven(peer: Peer, { index }: Entry): boolean {
     if (peer.provenIndex >= index) return true
@@ -175,6 +184,7 @@ export class ApplyPump {
       this.#shared.reclaimer.onApplied(peer, entry.data)
     } else if (applied.kind === 'frozen' || applied.kind === 'thawed' || applied.kind === 'grown') this.#events.onMerge(peer, applied)
     else if (applied.kind === 'check') this.#shared.onCheckPoint(applied.region, entry)
+    else if (applied.kind === 'ingest') this.#shared.ingests.onApplied(peer)
     if (peer.pending.isEmpty) return
     const refusal = applied.kind === 'stale' ? this.#refusal(peer) : staleCommand
     const answer = peer.pending.applied(entry.index, entry.term, applied, refusal)

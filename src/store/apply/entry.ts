@@ -17,9 +17,10 @@ import type { SplitIds } from '../../wire/messages.js'
  *   2 split: the new regions in key order, each with its end key; the parent keeps the rightmost part
  *   3 to 5 merge: prepare, commit, rollback (merge-records.ts)
  *   6 consistency check: the horizon, a timestamp (check-points.ts)
+ *   7 ingest: the names of staged files (ingest-entry.ts)
  * An entry with empty data is a no-op.
  */
-export const EntryKind = { Data: 1, Split: 2, PrepareMerge: 3, CommitMerge: 4, RollbackMerge: 5, Check: 6 } as const
+export const EntryKind = { Data: 1, Split: 2, PrepareMerge: 3, CommitMerge: 4, RollbackMerge: 5, Check: 6, Ingest: 7 } as const
 export const EntryFlag = { Conditional: 1 } as const
 export const entryHeaderBytes = 20
 

@@ -367,7 +367,8 @@ export class Lifecycle {
     const { log } = this.#shared
     const batch = log.batch()
     batch.state(regionId, LogStateKind.Region, encodeLogRecord({ state: 'tombstone', peerId, into }))
-    log.append(batch, true, () => { this.#shared.guarded(() => { this.#deleteData(regionId, region) }) })
+    const deleteData = (): void => { this.#deleteData(regionId, region) }
+    log.append(batch, true, () => { this.#shared.guarded(() => { this.#shared.ingests.whenIdle(deleteData) }) })
   }
 
   #deleteData(id: RegionId, region: Region | undefined): void {

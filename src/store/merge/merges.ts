@@ -149,6 +149,9 @@ export class Merges {
     return false
   }
 
+  /** The replica whose CommitMerge waits for `source` to catch up. */
+  takerOf(source: Peer): Peer | undefined { return this.#taken.get(source) }
+
   /** Implements PumpEvents.sourceOf. The CommitMerge is final by now, so the local source will be destroyed, however far it lags. */
   sourceOf(target: Peer, entry: Entry): ReplicaState | undefined | 'wait' {
     if (!takes(target.state!, entry)) return undefined

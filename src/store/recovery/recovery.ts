@@ -13,6 +13,7 @@ import type { Entry, HardState } from '../../raft/types.js'
 import { deleteRecords, initialApplied, visibleState, writeNewRegion } from '../apply/applier.js'
 import type { ReplicaState } from '../apply/applier.js'
 import { initialLog, storeLimits } from '../config.js'
+import { takesIngest } from '../ingest/ingest-entry.js'
 import { decodeCommitMerge, decodeMergeFacts, mergedInto } from '../merge/merge-records.js'
 import type { CommitMerge, MergeFacts } from '../merge/merge-records.js'
 import { takes } from '../merge/merge-rules.js'
@@ -275,7 +276,7 @@ export class Recovery {
   /**
    * Replays one region.
    * @param open  the regions left to replay; the children of splits are added
-   * @returns false if the next entry is a merge whose source does not exist yet
+   * @returns false if the next entry is a merge whose source does not exist yet, or has an ingest to apply
    */
   #replay(state: ReplicaState, open: Set<ReplicaState>): boolean {
     const id = state.region.regionId
@@ -286,6 +287,8 @@ export class Recovery {
         if (this.#states.get(id) !== state) return true
         const source = takes(state, entry) ? this.#bring(decodeCommitMerge(entry.data), open) : undefined
         if (source === 'wait') return false
+        // The running peer applies it. Only client writes can have been applied after it (IngestApply).
+        if (takesIngest(state, entry)) return true
         if (!this.#apply(state, entry, open, source)) return true
       }
     }
@@ -327,7 +330,7 @@ export class Recovery {
       const page = this.#entriesOf(source, logIndex(prepare.index - 1))
       for (const entry of page) {
         const other = takes(source, entry) ? this.#bring(decodeCommitMerge(entry.data), open) : undefined
-        if (other === 'wait') return 'wait'
+        if (other === 'wait' || takesIngest(source, entry)) return 'wait'
         if (!this.#apply(source, entry, open, other)) return source
       }
       if (page.length === 0) return source

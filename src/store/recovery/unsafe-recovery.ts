@@ -75,10 +75,11 @@ export class UnsafeRecovery {
     const { node, state } = peer
     const { lastIndex } = node
     const end = this.#replayed.get(peer) === lastIndex ? node.committed : lastIndex
+    const isStuck = peer.isStuck || this.#shared.ingests.lacksFile(peer)
     return {
       region: peerInfo(peer, this.#shared.log).region, peerId: peer.peerId, lastTerm: node.termAt(lastIndex) ?? 0, lastIndex,
-      hasTail: state !== undefined && !peer.isStuck && state.visibleIndex < end, isLeader: peer.isLeader && peer.knownTerm === node.term,
-      isDamaged: peer.isDamaged || peer.isStuck, mergesInto: state?.merge.merging?.target ?? 0,
+      hasTail: state !== undefined && !isStuck && state.visibleIndex < end, isLeader: peer.isLeader && peer.knownTerm === node.term,
+      isDamaged: peer.isDamaged || isStuck, mergesInto: state?.merge.merging?.target ?? 0,
     }
   }
 

@@ -72,7 +72,8 @@ export class SnapshotInstaller {
     // Persist the sender's safe point before the rows, so that this store also rejects reads of the versions that they lack.
     this.#shared.learnSafePoint(data.safePoint)
     for (const region of this.#ownOf(peer)) this.#clearing.add(region)
-    const install = (): void => { this.#makeRoom({ peer, work, snapshot, rows, merge: data.merge }) }
+    const makeRoom = (): void => { this.#makeRoom({ peer, work, snapshot, rows, merge: data.merge }) }
+    const install = (): void => { this.#shared.ingests.whenIdle(makeRoom) }
     const batch = this.#shared.log.batch()
     const { peerId, absorbed } = peer
     const record = { state: 'applying', peerId, index, term, region: rows.region, absorbed } as const

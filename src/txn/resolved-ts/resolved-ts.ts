@@ -97,6 +97,9 @@ export class ResolvedTs implements RegionObserver {
     if (led !== undefined) this.#move(led, index)
   }
 
+  /** A follower must have applied the ingest before it serves reads at a later safe timestamp. */
+  onIngested(regionId: RegionId, index: LogIndex): void { this.onReshaping(regionId, index) }
+
   #move(led: LedRegion, index: LogIndex): void {
     if (index > led.index) led.index = index
     this.moving.add(led)

@@ -185,6 +185,12 @@ export class WatchHub implements RegionObserver {
     if (isNeedy(region)) this.#soon()
   }
 
+  /** A watcher that is behind the ingested versions gets them from the engine. */
+  onIngested(regionId: RegionId): void {
+    const region = this.#regions.get(regionId)
+    if (region !== undefined) restartLog(region)
+  }
+
   onFollowing(regionId: RegionId): void {
     const region = this.#regions.get(regionId)
     this.#regions.delete(regionId)

@@ -689,6 +689,118 @@ export function readConfigureResponse(r: BodyReader, t: number): Responses['Conf
   }
 }
 
+export function writeStageRowsRequest(w: FrameWriter, v: Requests['StageRows']): number {
+  const t = w.table(layouts.stageRowsRequestLayout)
+  w.link(t + 12, writeRequestContext(w, v.context))
+  w.bytes(t + 16, v.fileId)
+  w.setU32(t + 20, v.sequence)
+  w.setBig(t + 4, v.commitTs)
+  blocks.writeRows(w, t + 24, v.rows)
+  w.bytes(t + 28, v.isDelete)
+  w.setU8(t + 32, v.isLast ? 1 : 0)
+  return t
+}
+
+export function readStageRowsRequest(r: BodyReader, t: number): Requests['StageRows'] {
+  const vt = r.vtable(t)
+  return {
+    context: readRequestContext(r, r.target(t, vt, 4)),
+    fileId: r.bytes(t, vt, 6),
+    sequence: r.fieldU32(t, vt, 8),
+    commitTs: r.fieldBig(t, vt, 10) as never,
+    rows: blocks.readRows(r, r.target(t, vt, 12))!,
+    isDelete: r.bytes(t, vt, 14),
+    isLast: r.fieldU8(t, vt, 16) !== 0,
+  }
+}
+
+export function writeIngestFilesRequest(w: FrameWriter, v: Requests['IngestFiles']): number {
+  const t = w.table(layouts.ingestFilesRequestLayout)
+  w.link(t + 4, writeRequestContext(w, v.context))
+  blocks.writeKeys(w, t + 8, v.fileIds)
+  return t
+}
+
+export function readIngestFilesRequest(r: BodyReader, t: number): Requests['IngestFiles'] {
+  const vt = r.vtable(t)
+  return {
+    context: readRequestContext(r, r.target(t, vt, 4)),
+    fileIds: blocks.readKeys(r, r.target(t, vt, 6))!,
+  }
+}
+
+export function writePrepareIngestRequest(w: FrameWriter, v: Requests['PrepareIngest']): number {
+  const t = w.table(layouts.prepareIngestRequestLayout)
+  w.setU64(t + 4, v.regionId)
+  w.setU32(t + 28, v.version)
+  w.setU64(t + 12, v.afterIndex)
+  blocks.writeKeys(w, t + 32, v.files)
+  w.setBig(t + 20, v.safePoint)
+  return t
+}
+
+export function readPrepareIngestRequest(r: BodyReader, t: number): Requests['PrepareIngest'] {
+  const vt = r.vtable(t)
+  return {
+    regionId: r.fieldU64(t, vt, 4) as never,
+    version: r.fieldU32(t, vt, 6),
+    afterIndex: r.fieldU64(t, vt, 8) as never,
+    files: blocks.readKeys(r, r.target(t, vt, 10))!,
+    safePoint: r.fieldBig(t, vt, 12) as never,
+  }
+}
+
+export function writeReadStagedFileRequest(w: FrameWriter, v: Requests['ReadStagedFile']): number {
+  const t = w.table(layouts.readStagedFileRequestLayout)
+  w.bytes(t + 4, v.file)
+  w.bytes(t + 8, v.position)
+  return t
+}
+
+export function readReadStagedFileRequest(r: BodyReader, t: number): Requests['ReadStagedFile'] {
+  const vt = r.vtable(t)
+  return {
+    file: r.bytes(t, vt, 4),
+    position: r.bytes(t, vt, 6),
+  }
+}
+
+export function writeReadStagedFileResponse(w: FrameWriter, v: Responses['ReadStagedFile']): number {
+  const t = w.table(layouts.readStagedFileResponseLayout)
+  w.absent(t, 4)
+  w.bytes(t + 8, v.records)
+  if (v.next === undefined) w.absent(t, 8)
+  else w.bytes(t + 12, v.next)
+  return t
+}
+
+export function readReadStagedFileResponse(r: BodyReader, t: number): Responses['ReadStagedFile'] {
+  const vt = r.vtable(t)
+  return {
+    records: r.bytes(t, vt, 6),
+    next: r.bytesOrNone(t, vt, 8),
+  }
+}
+
+export function writeRequestSnapshotRequest(w: FrameWriter, v: Requests['RequestSnapshot']): number {
+  const t = w.table(layouts.requestSnapshotRequestLayout)
+  w.setU64(t + 4, v.regionId)
+  w.setU64(t + 12, v.peerId)
+  w.setU64(t + 20, v.lastIndex)
+  w.setU8(t + 28, v.isPaused ? 1 : 0)
+  return t
+}
+
+export function readRequestSnapshotRequest(r: BodyReader, t: number): Requests['RequestSnapshot'] {
+  const vt = r.vtable(t)
+  return {
+    regionId: r.fieldU64(t, vt, 4) as never,
+    peerId: r.fieldU64(t, vt, 6) as never,
+    lastIndex: r.fieldU64(t, vt, 8) as never,
+    isPaused: r.fieldU8(t, vt, 10) !== 0,
+  }
+}
+
 export function writeRawGetRequest(w: FrameWriter, v: Requests['RawGet']): number {
   const t = w.table(layouts.rawGetRequestLayout)
   w.link(t + 4, writeRequestContext(w, v.context))
@@ -4785,6 +4897,36 @@ export const rpcCodecs: { readonly [N in RpcName]: RpcCodec<N> } = {
     requestLayout: layouts.rawGetTtlRequestLayout, responseLayout: layouts.rawGetTtlResponseLayout,
     writeRequest: writeRawGetTtlRequest, readRequest: readRawGetTtlRequest,
     writeResponse: writeRawGetTtlResponse, readResponse: readRawGetTtlResponse,
+  },
+  StageRows: {
+    name: 'StageRows', kind: 26,
+    requestLayout: layouts.stageRowsRequestLayout, responseLayout: layouts.emptyResponseLayout,
+    writeRequest: writeStageRowsRequest, readRequest: readStageRowsRequest,
+    writeResponse: writeEmptyResponse, readResponse: readEmptyResponse,
+  },
+  IngestFiles: {
+    name: 'IngestFiles', kind: 27,
+    requestLayout: layouts.ingestFilesRequestLayout, responseLayout: layouts.emptyResponseLayout,
+    writeRequest: writeIngestFilesRequest, readRequest: readIngestFilesRequest,
+    writeResponse: writeEmptyResponse, readResponse: readEmptyResponse,
+  },
+  PrepareIngest: {
+    name: 'PrepareIngest', kind: 28,
+    requestLayout: layouts.prepareIngestRequestLayout, responseLayout: layouts.emptyResponseLayout,
+    writeRequest: writePrepareIngestRequest, readRequest: readPrepareIngestRequest,
+    writeResponse: writeEmptyResponse, readResponse: readEmptyResponse,
+  },
+  ReadStagedFile: {
+    name: 'ReadStagedFile', kind: 29,
+    requestLayout: layouts.readStagedFileRequestLayout, responseLayout: layouts.readStagedFileResponseLayout,
+    writeRequest: writeReadStagedFileRequest, readRequest: readReadStagedFileRequest,
+    writeResponse: writeReadStagedFileResponse, readResponse: readReadStagedFileResponse,
+  },
+  RequestSnapshot: {
+    name: 'RequestSnapshot', kind: 30,
+    requestLayout: layouts.requestSnapshotRequestLayout, responseLayout: layouts.emptyResponseLayout,
+    writeRequest: writeRequestSnapshotRequest, readRequest: readRequestSnapshotRequest,
+    writeResponse: writeEmptyResponse, readResponse: readEmptyResponse,
   },
   SplitRegion: {
     name: 'SplitRegion', kind: 32,

@@ -536,6 +536,65 @@ export const configureResponseLayout: Layout = {
   ],
 }
 
+export const stageRowsRequestLayout: Layout = {
+  name: 'StageRowsRequest', isResponse: false, tableBytes: 36, vtable: [18, 36, 12, 16, 20, 4, 24, 28, 32],
+  fields: [
+    { path: 'context', slot: 4, bytes: 4, kind: FieldKind.Table, required: true, names: undefined, struct: undefined, table: () => requestContextLayout },
+    { path: 'fileId', slot: 6, bytes: 4, kind: FieldKind.Bytes, required: true, names: undefined, struct: undefined, table: undefined },
+    { path: 'sequence', slot: 8, bytes: 4, kind: FieldKind.U32, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'commitTs', slot: 10, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'rows', slot: 12, bytes: 4, kind: FieldKind.Bytes, required: true, names: undefined, struct: undefined, table: undefined },
+    { path: 'isDelete', slot: 14, bytes: 4, kind: FieldKind.Bytes, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'isLast', slot: 16, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
+  ],
+}
+
+export const ingestFilesRequestLayout: Layout = {
+  name: 'IngestFilesRequest', isResponse: false, tableBytes: 12, vtable: [8, 12, 4, 8],
+  fields: [
+    { path: 'context', slot: 4, bytes: 4, kind: FieldKind.Table, required: true, names: undefined, struct: undefined, table: () => requestContextLayout },
+    { path: 'fileIds', slot: 6, bytes: 4, kind: FieldKind.Bytes, required: true, names: undefined, struct: undefined, table: undefined },
+  ],
+}
+
+export const prepareIngestRequestLayout: Layout = {
+  name: 'PrepareIngestRequest', isResponse: false, tableBytes: 36, vtable: [14, 36, 4, 28, 12, 32, 20],
+  fields: [
+    { path: 'regionId', slot: 4, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'version', slot: 6, bytes: 4, kind: FieldKind.U32, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'afterIndex', slot: 8, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'files', slot: 10, bytes: 4, kind: FieldKind.Bytes, required: true, names: undefined, struct: undefined, table: undefined },
+    { path: 'safePoint', slot: 12, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
+  ],
+}
+
+export const readStagedFileRequestLayout: Layout = {
+  name: 'ReadStagedFileRequest', isResponse: false, tableBytes: 12, vtable: [8, 12, 4, 8],
+  fields: [
+    { path: 'file', slot: 4, bytes: 4, kind: FieldKind.Bytes, required: true, names: undefined, struct: undefined, table: undefined },
+    { path: 'position', slot: 6, bytes: 4, kind: FieldKind.Bytes, required: false, names: undefined, struct: undefined, table: undefined },
+  ],
+}
+
+export const readStagedFileResponseLayout: Layout = {
+  name: 'ReadStagedFileResponse', isResponse: true, tableBytes: 16, vtable: [10, 16, 4, 8, 12],
+  fields: [
+    { path: 'error', slot: 4, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => serverErrorLayout },
+    { path: 'records', slot: 6, bytes: 4, kind: FieldKind.Bytes, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'next', slot: 8, bytes: 4, kind: FieldKind.Bytes, required: false, names: undefined, struct: undefined, table: undefined },
+  ],
+}
+
+export const requestSnapshotRequestLayout: Layout = {
+  name: 'RequestSnapshotRequest', isResponse: false, tableBytes: 32, vtable: [12, 32, 4, 12, 20, 28],
+  fields: [
+    { path: 'regionId', slot: 4, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'peerId', slot: 6, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'lastIndex', slot: 8, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'isPaused', slot: 10, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
+  ],
+}
+
 export const rawGetRequestLayout: Layout = {
   name: 'RawGetRequest', isResponse: false, tableBytes: 12, vtable: [8, 12, 4, 8],
   fields: [

@@ -1,7 +1,5 @@
 import assert from 'node:assert/strict'
 import { randomInt } from 'node:crypto'
-import { writeFileSync } from 'node:fs'
-import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
 import { patienceMs, waitFor } from '../../../../src/verify/waiting.js'
@@ -10,15 +8,8 @@ import { connectSql, scalar, Testbed } from '../kit.js'
 import type { Sql } from '../kit.js'
 import type { Check } from '../main.js'
 
-async function checkOtherTools(sql: Sql, folder: string): Promise<void> {
-  writeFileSync(join(folder, 'rows.csv'), '1,2\n3,4\n')
+async function checkOtherTools(sql: Sql): Promise<void> {
   await sql.query('create table imported (id int primary key, n int, key (n))')
-  for (const source of [`'${join(folder, 'rows.csv')}'`, 'select 1, 2']) {
-    for (const option of ['', 'with disable_precheck']) {
-      await assert.rejects(sql.query({ sql: `import into imported from ${source} ${option}`, timeout: 30_000 }), /does not support IMPORT INTO/)
-    }
-  }
-  assert.equal(await scalar(sql, 'select count(*) from imported'), '0')
   await sleep(3_000)
   const now = await scalar(sql, 'select now(3) - interval 1 second')
   await assert.rejects(sql.query({ sql: `flashback cluster to timestamp '${now}'`, timeout: 30_000 }), /does not support FLASHBACK/)
@@ -26,12 +17,12 @@ async function checkOtherTools(sql: Sql, folder: string): Promise<void> {
 }
 
 export const check: Check = {
-  about: 'ADD INDEX under writes and a store kill [--rows 64000]; the refusal of IMPORT INTO, BR and flashback',
+  about: 'ADD INDEX under writes and a store kill [--rows 64000]; the refusal of BR and flashback',
   run: args => Testbed.run(async testbed => {
     const count = Number(parseArgs({ args, options: { rows: { type: 'string' } } }).values.rows ?? 64_000)
     const tidb = await testbed.startTidb()
     const [sql, writer, observer] = [await connectSql(tidb), await connectSql(tidb), await connectSql(tidb)]
-    await checkOtherTools(sql, testbed.folder)
+    await checkOtherTools(sql)
     await sql.query('create table big (id int primary key, k int, s varchar(40)); insert into big values (0, 0, md5(0))')
     let size = 1
     for (; size < count; size *= 2) await sql.query(`insert into big select id + ${size}, id % 100, md5(id + ${size}) from big`)

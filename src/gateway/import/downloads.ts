@@ -1,0 +1,145 @@
+/** Download: stages an SST file of a TiKV backup, with its keys rewritten and its rows converted. */
+import { emptyBytes } from '../../common/bytes.js'
+import type { Env } from '../../common/env.js'
+import { ExternalStorageError } from '../../common/external-storage.js'
+import type { TikvFile } from '../../common/tikv-file.js'
+import type { RequestContext } from '../../wire/messages.js'
+import { openBackend, refuseCipher } from '../backup/locations.js'
+import type { ExternalStorage } from '../backup/storage.js'
+import type * as pb from '../generated/import_sstpb.js'
+import type * as kvrpcpb from '../generated/kvrpcpb.js'
+import { CallError, Status } from '../grpc/call.js'
+import type { Caller } from '../grpc/call.js'
+import type { Sent } from '../grpc/proto-codec.js'
+import { refuse, Refused } from '../kv/region-errors.js'
+import type { StoreCalls } from '../kv/store-calls.js'
+import { keyBytesMax, valueBytesMax } from './staged-stream.js'
+import { exhausted, stagingFailure, stagingOf } from './staging.js'
+import type { Done, ImportPorts, Upload } from './staging.js'
+
+const runningMax = 8
+/** BR sends up to 128 at a time by default. */
+const waitingMax = 4_096
+/** TiKV closes a backup file at 384 MiB of rows. */
+const fileBytesMax = 4 * 2 ** 30
+/** DownloadRequestType.Keyspace: the rule and the range hold client keys. */
+const keyspaceRequest = 1
+
+const awaited = <T>(start: (done: Done<T>) => void): Promise<T> =>
+  new Promise((resolve, reject) => { start(result => { if (result.ok) resolve(result.value); else reject(new Refused(result.error)) }) })
+
+/** Reads one chunk at most: a file beyond the limit is `invalid`. @throws ExternalStorageError */
+const exists = (storage: ExternalStorage, name: string, signal: AbortSignal): Promise<boolean> =>
+  storage.read(name, 0, signal).then(() => true, (error: unknown) => {
+    if (error instanceof ExternalStorageError && ['missing', 'invalid'].includes(error.code)) return error.code === 'invalid'
+    throw error
+  })
+
+export class Downloads {
+  readonly #waiting: (() => void)[] = []
+  #running = 0
+  #freeAtMs = -Infinity
+  /** Set by SetDownloadSpeedLimit. 0: unlimited. */
+  bytesPerSecond = 0
+
+  constructor(readonly env: Env, readonly calls: StoreCalls, readonly ports: ImportPorts) {}
+
+  async run(request: pb.DownloadRequest, caller: Caller): Promise<Sent<pb.DownloadResponse>> {
+    try {
+      refuseCipher(request.cipherInfo)
+      const storage = await openBackend(this.ports.external, caller.call!, request.storageBackend)
+      try {
+        return await this.#inTurn(() => this.#stage(request, storage, caller))
+      } finally {
+        storage.close()
+      }
+    } catch (error) {
+      if (!(error instanceof ExternalStorageError)) return { error: stagingFailure(error) }
+      if (error.code === 'unavailable') throw new CallError(Status.UNAVAILABLE, error.message)
+      return { error: { message: error.message } }
+    }
+  }
+
+  async #inTurn<T>(run: () => Promise<T>): Promise<T> {
+    if (this.#waiting.length >= waitingMax) throw exhausted(`${waitingMax} downloads are waiting, which is the limit; try again later`)
+    if (this.#running < runningMax) this.#running++
+    else await new Promise<void>(resolve => { this.#waiting.push(resolve) })
+    try {
+      return await run()
+    } finally {
+      const next = this.#waiting.shift()
+      if (next === undefined) this.#running--
+      else next()
+    }
+  }
+
+  async #stage(request: pb.DownloadRequest, storage: ExternalStorage, caller: Caller): Promise<Sent<pb.DownloadResponse>> {
+    const { name, sst = refuse('the request has no sst meta') } = request
+    const { signal } = caller.call!
+    if (signal.aborted) refuse('the call was cancelled')
+    const context = this.calls.contextOf({ regionId: sst.regionId, regionEpoch: sst.regionEpoch } as kvrpcpb.Context)
+    const file = this.#describe(request, await this.#formatOf(request, storage, signal), await this.#regionEnd(context, caller))
+    const opened = stagingOf(this.ports).open(sst.uuid, { regionId: context.regionId, version: context.epoch.version })
+    if (!opened.ok) throw new Refused(opened.error)
+    const upload = opened.value
+    try {
+      const path = upload.scratchPath ?? refuse('this store keeps its data in memory, and cannot read SST files: give it a data folder')
+      const length = await storage.download(name, path, { signal, bytesMax: fileBytesMax, pace: bytes => this.#pace(bytes, upload) })
+      if (sst.length > 0n && BigInt(length) !== sst.length) refuse(`it has ${length} bytes, and the backup lists ${sst.length}`)
+      const range = await awaited<pb.Range>(done => { upload.convert(file, done) })
+      const { bytes } = await awaited<{ readonly bytes: number }>(done => { upload.seal(done) })
+      return bytes === 0 ? { isEmpty: true } : { range, length: BigInt(bytes) }
+    } catch (error) {
+      if (!(error instanceof Refused && error.refusal.kind === 'InvalidArgument')) throw error
+      return refuse(`cannot restore ${storage.describe(name)}: ${error.refusal.reason}`)
+    } finally {
+      upload.discard()
+    }
+  }
+
+  /** `br restore txn` calls its files raw too. Only there does a file of CF default have one of CF write beside it. */
+  async #formatOf({ name, sst, isRawKv }: pb.DownloadRequest, storage: ExternalStorage, signal: AbortSignal): Promise<TikvFile['format']> {
+    const api = this.calls.bareKeys?.api
+    const cf = sst!.cfName
+    if (cf !== 'write' && cf !== 'default') refuse(`column family "${cf}" cannot be restored: use default or write`)
+    const sibling = name.replace(/default\.sst$/, 'write.sst')
+    if (cf === 'default' && isRawKv && (sibling === name || !await exists(storage, sibling, signal))) {
+      return api === undefined ? 'rawV2' : api === '1' ? 'rawV1' : 'rawV1Ttl'
+    }
+    if (api === '1ttl') refuse('this cluster has TTL (storage.enable-ttl), so it supports raw keys only')
+    return cf === 'write' ? 'write' : 'longValues'
+  }
+
+  /** Empty if this store's replica is missing or lags. Its file may then differ from the leader's, which it fetches instead. */
+  async #regionEnd(context: RequestContext, caller: Caller): Promise<Uint8Array> {
+    const { peers } = await this.calls.ask('ListPeers', { regionId: context.regionId }, caller)
+    return peers.find(({ region }) => region.regionId === context.regionId && region.epoch.version === context.epoch.version)
+      ?.region.endKey ?? emptyBytes
+  }
+
+  #describe({ sst, rewriteRule: rule, requestType }: pb.DownloadRequest, format: TikvFile['format'], regionEnd: Uint8Array): TikvFile {
+    if ((rule?.ignoreAfterTimestamp ?? 0n) !== 0n || (rule?.ignoreBeforeTimestamp ?? 0n) !== 0n) {
+      refuse('the rewrite rule filters by timestamp, which only log backups need: karst does not support them')
+    }
+    const { range, endKeyExclusive } = sst!
+    return {
+      format, regionEnd, keyBytesMax, valueBytesMax, hasPlainKeys: requestType === keyspaceRequest,
+      oldPrefix: rule?.oldKeyPrefix ?? emptyBytes, newPrefix: rule?.newKeyPrefix ?? emptyBytes, newTs: rule?.newTimestamp ?? 0n,
+      start: range?.start ?? emptyBytes, end: range?.end ?? emptyBytes, isEndExclusive: endKeyExclusive,
+      storedPrefix: this.calls.bareKeys?.raw(emptyBytes) ?? emptyBytes, reservedPrefix: this.ports.reservedPrefix(),
+    }
+  }
+
+  async #pace(bytes: number, upload: Upload): Promise<void> {
+    upload.touch()
+    if (this.bytesPerSecond === 0) return
+    const nowMs = this.env.clock.monotonicMs()
+    this.#freeAtMs = Math.max(this.#freeAtMs, nowMs - 100) + 1_000 * bytes / this.bytesPerSecond
+    // In short steps, so that a raised limit takes effect.
+    for (const untilMs = this.#freeAtMs, rate = this.bytesPerSecond; this.env.clock.monotonicMs() < untilMs;) {
+      await this.calls.pause(Math.min(1_000, Math.ceil(untilMs - this.env.clock.monotonicMs())))
+      upload.touch()
+      if (this.bytesPerSecond !== rate) return void (this.#freeAtMs = -Infinity)
+    }
+  }
+}

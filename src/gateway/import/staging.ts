@@ -1,0 +1,52 @@
+/** What ImportSST needs of a store beside its request handlers. */
+import { isRegionError } from '../../common/errors.js'
+import type { ServerError } from '../../common/errors.js'
+import type { RegionId } from '../../common/ids.js'
+import type { Result } from '../../common/result.js'
+import type { TikvFile, TikvRange } from '../../common/tikv-file.js'
+import type { ExternalStorages } from '../backup/storage.js'
+import { CallError, Status } from '../grpc/call.js'
+import { reasonOf, Refused } from '../kv/region-errors.js'
+
+export type Done<T> = (result: Result<T, ServerError>) => void
+
+/** FileUpload in store/ingest/api.ts documents it. */
+export interface Upload {
+  readonly scratchPath: string | undefined
+  convert(file: TikvFile, done: Done<TikvRange>): void
+  seal(done: Done<{ readonly bytes: number }>): void
+  touch(): void
+  discard(): void
+}
+
+export interface Staging {
+  open(fileId: Uint8Array, target: { readonly regionId: RegionId; readonly version: number }): Result<Upload, ServerError>
+  expiryAfter(ttlSeconds: number): number
+}
+
+export interface ImportPorts {
+  /** Undefined while the store is starting. */
+  readonly staging: () => Staging | undefined
+  readonly external: ExternalStorages
+  /** On a port with the V2 view: the prefix of the V1 view, if clients may not write there. Otherwise empty. */
+  readonly reservedPrefix: () => Uint8Array
+}
+
+/** Clients retry this status. */
+export const exhausted = (reason: string): CallError => new CallError(Status.RESOURCE_EXHAUSTED, reason)
+
+/** @throws CallError */
+export function stagingOf(ports: ImportPorts): Staging {
+  const staging = ports.staging()
+  if (staging === undefined) throw new CallError(Status.UNAVAILABLE, 'the store is starting')
+  return staging
+}
+
+/** The error in the response of a call that stages a file. @throws CallError if the client should retry; `error` unless it is a refusal */
+export function stagingFailure(error: unknown): { readonly message: string } {
+  if (!(error instanceof Refused)) throw error
+  const { refusal } = error
+  if (refusal.kind === 'ServerIsBusy' || refusal.kind === 'DiskFull') throw exhausted(refusal.reason)
+  if (refusal.kind === 'Undetermined') throw exhausted(refusal.reason)
+  return { message: isRegionError(refusal) ? refusal.kind : reasonOf(refusal) }
+}

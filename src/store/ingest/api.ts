@@ -1,0 +1,51 @@
+import type { ServerError } from '../../common/errors.js'
+import type { RegionId } from '../../common/ids.js'
+import type { KeyRange } from '../../common/key-range.js'
+import type { Result } from '../../common/result.js'
+import type { TikvFile, TikvRange } from '../../common/tikv-file.js'
+import type { StagedFile } from '../../engine/api.js'
+import type { RpcHandlers } from '../../transport/api.js'
+import type { RequestContext } from '../../wire/messages.js'
+
+export type Done<T> = (result: Result<T, ServerError>) => void
+
+/** The region that a file is meant for, and the version of its epoch. */
+export interface FileTarget { readonly regionId: RegionId; readonly version: number }
+
+/** A file that is being staged on this store. Make one call at a time. A failure discards it. */
+export interface FileUpload {
+  /** False once it is sealed, discarded, or has been idle for too long. */
+  readonly isOpen: boolean
+  /** Where the caller puts the SST file for `convert`. Undefined if the store keeps its data in memory. */
+  readonly scratchPath: string | undefined
+  /** Adds packed records (`StagedFileWriter.add`). `done` waits for the store's rate limit. */
+  add(records: Uint8Array, done: Done<undefined>): void
+  convert(file: TikvFile, done: Done<TikvRange>): void
+  /** Makes the file durable. One without rows is dropped. */
+  seal(done: Done<StagedFile>): void
+  /** Keeps it from expiring. */
+  touch(): void
+  /** Idempotent. */
+  discard(): void
+}
+
+/** Files that a majority of a region's replicas has. Call exactly one of its functions. */
+export interface PreparedIngest {
+  readonly files: readonly StagedFile[]
+  /** From the smallest to the largest row. */
+  readonly range: KeyRange
+  /** @param onSettled  runs once, when the rows are visible or this leader can no longer apply them; see `WriteOptions` */
+  propose(onSettled: () => void, done: Done<unknown>): void
+  cancel(): void
+}
+
+/** A store's bulk path (docs/design/ingest.md). */
+export interface StoreIngests {
+  open(fileId: Uint8Array, target: FileTarget): Result<FileUpload, ServerError>
+  /** The expiry time of a raw row that gets this TTL now, in seconds since 1970. */
+  expiryAfter(ttlSeconds: number): number
+  /** On the leader: makes sure that a majority has the files. */
+  prepare(context: RequestContext, fileIds: readonly Uint8Array[], done: Done<PreparedIngest>): void
+  /** The requests between stores. */
+  readonly handlers: Required<Pick<RpcHandlers, 'PrepareIngest' | 'ReadStagedFile' | 'RequestSnapshot'>>
+}

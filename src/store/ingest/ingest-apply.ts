@@ -1,0 +1,191 @@
+import type { StorageError } from '../../common/errors.js'
+import type { LogIndex } from '../../common/ids.js'
+import { keepsVote } from '../../common/region.js'
+import type { Entry } from '../../raft/types.js'
+import type { ReplicaState } from '../apply/applier.js'
+import type { Peer } from '../peer/peer.js'
+import type { StoreShared } from '../shared.js'
+import type { SnapshotRequests } from '../snapshot/snapshot-requests.js'
+import type { FileFetches } from './file-fetches.js'
+import { decodeIngest, takesIngest } from './ingest-entry.js'
+import type { IngestEntry } from './ingest-entry.js'
+import { ingestLimits } from './limits.js'
+import type { HeldFile, StagedFiles } from './staged-files.js'
+
+export interface IngestApplyPorts {
+  readonly shared: StoreShared
+  readonly files: StagedFiles
+  readonly fetches: FileFetches
+  readonly snapshots: SnapshotRequests
+  readonly markDirty: (peer: Peer) => void
+  /** The replica whose CommitMerge waits for this one to catch up. */
+  readonly takerOf: (source: Peer) => Peer | undefined
+  readonly onIngested: (peer: Peer) => void
+}
+
+interface Job extends IngestEntry {
+  readonly peer: Peer
+  readonly state: ReplicaState
+  readonly index: LogIndex
+  /** The rounds in which no replica could supply a file. */
+  misses: number
+  hasLoggedFailure: boolean
+  isDone: boolean
+}
+
+/**
+ * Applies ingest entries. Only the entry's own region waits:
+ *
+ *   commit is durable ─► get the files ─► flush ─► ingest ─► applied ─► flush ─► remove the files
+ *
+ * An ingest is durable ahead of the engine's write order. The first flush makes sure that no earlier entry is ever replayed over its rows.
+ * Until the second one a crash leaves the rows with the previous applied index, and the entry is applied again. Recovery stops in front of
+ * it, so until that flush no later entry may create, merge or remove replicas.
+ */
+export class IngestApply {
+  readonly #ports: IngestApplyPorts
+  readonly #jobs = new WeakMap<Peer, Job>()
+  /** The peers whose last ingest is applied but not flushed. */
+  readonly #unflushed = new Set<Peer>()
+  readonly #queue: Job[] = []
+  /** Set while the engine ingests: the callers that wait to delete rows. */
+  #afterRunning: (() => void)[] | undefined
+  readonly counts = { ingests: 0, bytes: 0 }
+
+  constructor(ports: IngestApplyPorts) { this.#ports = ports }
+
+  /** Whether the peer's next entry, which is not a client write, can be applied now. If not, a turn is scheduled once it can. */
+  admits(peer: Peer, entry: Entry): boolean {
+    if (this.#unflushed.has(peer)) {
+      this.#ports.shared.flushes.hurry()
+      return false
+    }
+    const state = peer.state!
+    if (!takesIngest(state, entry)) return true
+    const known = this.#jobs.get(peer)
+    if (known?.state === state && known.index === entry.index) return known.isDone
+    const job = { ...decodeIngest(entry.data), peer, state, index: entry.index, misses: 0, hasLoggedFailure: false, isDone: false }
+    this.#jobs.set(peer, job)
+    this.#obtain(job)
+    return false
+  }
+
+  onApplied(peer: Peer): void {
+    const { shared: { env, flushes, observers }, files, markDirty, onIngested } = this.#ports
+    const { names, index, isPartial } = this.#jobs.get(peer)!
+    this.#jobs.delete(peer)
+    this.#unflushed.add(peer)
+    flushes.soon(() => {
+      this.#unflushed.delete(peer)
+      markDirty(peer)
+    })
+    for (const held of names.map(name => files.get(name))) if (held !== undefined) files.spend(held, index, isPartial)
+    env.log('debug', 'ingest.applied', { region: peer.regionId, index })
+    observers.ingested(peer.regionId, index)
+    onIngested(peer)
+  }
+
+  /** Whether the replica cannot apply its log, because no other could supply a file. */
+  lacksFile(peer: Peer): boolean {
+    const job = this.#jobs.get(peer)
+    return job !== undefined && job.misses > 0 && isCurrent(job)
+  }
+
+  /** Runs `run` when no ingest is in progress. Rows must not be deleted beside one, because it could finish after the delete. */
+  whenIdle(run: () => void): void {
+    if (this.#afterRunning === undefined) run()
+    else this.#afterRunning.push(run)
+  }
+
+  #obtain(job: Job): void {
+    const { shared, fetches } = this.#ports
+    if (!isCurrent(job)) return
+    const { peer, names, state: { region } } = job
+    const others = region.peers.filter(({ storeId }) => storeId !== shared.deps.storeId)
+    // A replica that is down costs a timeout, so the leader goes first.
+    const sources = others.sort((left, right) => Number(right.peerId === peer.node.lead) - Number(left.peerId === peer.node.lead))
+      .map(({ storeId }) => storeId)
+    const target = { regionId: region.regionId, version: region.epoch.version }
+    this.#held(job)
+    fetches.run({ names, target, sources, isCommitted: true }, hasAll => {
+      if (!isCurrent(job)) return
+      if (!hasAll) return this.#onMissing(job)
+      job.misses = 0
+      shared.env.failpoint('ingest.before-flush')
+      shared.flushes.now(() => {
+        this.#queue.push(job)
+        this.#next()
+      })
+    })
+  }
+
+  /** The entry's files, which are kept from expiring. @returns undefined if one is missing */
+  #held({ names }: Job): HeldFile[] | undefined {
+    const { files } = this.#ports
+    const found = names.flatMap(name => files.get(name) ?? [])
+    for (const held of found) files.touch(held)
+    return found.length === names.length ? found : undefined
+  }
+
+  /** The entry is never skipped. Only a Raft snapshot from beyond it can replace it, and a leader cannot receive one. */
+  #onMissing(job: Job): void {
+    const { shared, snapshots, takerOf, markDirty } = this.#ports
+    if (job.misses++ === 0) {
+      const advice = 'it keeps asking the other replicas, and requests a Raft snapshot'
+      shared.env.log('warn', 'ingest.file-missing', { region: job.peer.regionId, index: job.index, advice })
+    }
+    // A region that is being merged has no Raft group any more. A snapshot of the target replaces both.
+    let { peer } = job
+    for (let taker = takerOf(peer); taker !== undefined; taker = takerOf(peer)) peer = taker
+    const heirs = peer.region?.peers.filter(one => keepsVote(one) && one.peerId !== peer.peerId) ?? []
+    if (!peer.isLeader) snapshots.ask(peer)
+    else if (heirs.length > 0 && peer.node.leadTransferee === 0) {
+      peer.wake()
+      peer.node.transferLeader(heirs[shared.env.random.below(heirs.length)]!.peerId)
+      markDirty(peer)
+    }
+    shared.later(ingestLimits.retryMs, () => { this.#obtain(job) })
+  }
+
+  #next(): void {
+    const { shared, markDirty } = this.#ports
+    while (this.#afterRunning === undefined && this.#queue.length > 0) {
+      const job = this.#queue.shift()!
+      const held = isCurrent(job) ? this.#held(job) : undefined
+      if (held === undefined) {
+        this.#obtain(job)
+        continue
+      }
+      const waiting: (() => void)[] = this.#afterRunning = []
+      shared.env.failpoint('ingest.flushed')
+      shared.engine.ingestFiles.ingest(held.map(({ file }) => file), result => {
+        shared.guarded(() => {
+          this.#afterRunning = undefined
+          if (result.ok) {
+            shared.env.failpoint('ingest.ingested')
+            job.isDone = true
+            this.counts.ingests++
+            for (const { file } of held) this.counts.bytes += file.bytes
+            markDirty(job.peer)
+          } else this.#onFailed(job, held, result.error)
+          for (const run of waiting) run()
+          this.#next()
+        })
+      })
+    }
+  }
+
+  #onFailed(job: Job, held: readonly HeldFile[], { code, message }: StorageError): void {
+    const { shared, files } = this.#ports
+    const { regionId } = job.peer
+    if (!job.hasLoggedFailure) shared.env.log('error', 'ingest.failed', { region: regionId, index: job.index, code, reason: message })
+    job.hasLoggedFailure = true
+    // A damaged file is fetched again. Damage in the engine makes PD replace the replica.
+    if (code === 'invalid') for (const one of held) files.drop(one)
+    else if (code === 'corruption') shared.onUnreadable(regionId, message)
+    shared.later(ingestLimits.retryMs, () => { this.#obtain(job) })
+  }
+}
+
+/** False once the replica is destroyed, or a Raft snapshot is replacing it. */
+const isCurrent = ({ peer, state }: Job): boolean => !peer.isRemoved && !peer.isInstalling && peer.state === state

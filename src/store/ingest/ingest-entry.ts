@@ -1,0 +1,51 @@
+import { ByteReader, ByteWriter } from '../../common/byte-codec.js'
+import { concatBytes } from '../../common/bytes.js'
+import { sameEpoch } from '../../common/region.js'
+import type { Epoch } from '../../common/region.js'
+import { writeF64, writeU32 } from '../../common/u32.js'
+import type { StagedFile } from '../../engine/api.js'
+import { EntryType } from '../../raft/types.js'
+import type { Entry } from '../../raft/types.js'
+import { entryHeaderBytes, EntryKind, readEntryHeader, writeEntryHeader } from '../apply/entry.js'
+import type { Shaped } from '../merge/merge-rules.js'
+
+export const fileIdBytes = 16
+export const fileNameBytes = fileIdBytes + 12
+
+/** Identifies a file's contents on every store: the client's id, then the checksum (u32) and the size (f64), little-endian. */
+export function fileNameOf(id: Uint8Array, { checksum, bytes }: StagedFile): Uint8Array {
+  const name = new Uint8Array(fileNameBytes)
+  name.set(id)
+  writeU32(name, fileIdBytes, checksum)
+  writeF64(name, fileIdBytes + 4, bytes)
+  return name
+}
+
+export interface IngestEntry {
+  readonly names: readonly Uint8Array[]
+  /** Some replica lacked the files at the proposal, so the others keep them for a while after ingesting them. */
+  readonly isPartial: boolean
+}
+
+export function encodeIngest({ names, isPartial }: IngestEntry, epoch: Epoch, wallMs: number): Uint8Array {
+  const writer = new ByteWriter('wide').uint(isPartial ? 1 : 0).uint(names.length)
+  for (const name of names) writer.bytes(name)
+  const data = concatBytes(new Uint8Array(entryHeaderBytes), writer.finish())
+  writeEntryHeader(data, { kind: EntryKind.Ingest, flags: 0, requests: 1, epoch, wallMs })
+  return data
+}
+
+/** @throws StorageError('corruption') */
+export function decodeIngest(data: Uint8Array): IngestEntry {
+  const reader = new ByteReader(data.subarray(entryHeaderBytes), 'ingest entry', 'wide')
+  const isPartial = reader.uint() === 1
+  const names = Array.from({ length: reader.uint() }, () => reader.bytes())
+  reader.end()
+  return { names, isPartial }
+}
+
+export const isIngest = ({ type, data }: Entry): boolean => type === EntryType.Normal && data.length > 0 && data[0] === EntryKind.Ingest
+
+/** Whether a replica's next entry is an ingest that takes effect. The members must be those of which a majority had the files. */
+export const takesIngest = ({ region, merge }: Shaped, entry: Entry): boolean =>
+  isIngest(entry) && merge.merging === undefined && sameEpoch(readEntryHeader(entry.data).epoch, region.epoch)

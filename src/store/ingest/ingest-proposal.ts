@@ -1,0 +1,227 @@
+import { compareBytes, emptyBytes } from '../../common/bytes.js'
+import type { ServerError } from '../../common/errors.js'
+import type { PeerId, Term } from '../../common/ids.js'
+import { afterKey } from '../../common/key-range.js'
+import type { KeyRange } from '../../common/key-range.js'
+import { haveMajority, sameEpoch } from '../../common/region.js'
+import type { PeerRef, Region } from '../../common/region.js'
+import { err, ok } from '../../common/result.js'
+import type { StagedFile } from '../../engine/api.js'
+import type { RequestContext, Requests } from '../../wire/messages.js'
+import type { RegionStore } from '../api.js'
+import { storeLimits } from '../config.js'
+import type { Peer } from '../peer/peer.js'
+import { epochNotMatch, leaderFor } from '../requests.js'
+import type { StoreShared } from '../shared.js'
+import type { Done, PreparedIngest } from './api.js'
+import { checkDeletedKeys } from './deleted-keys.js'
+import { encodeIngest } from './ingest-entry.js'
+import { busy, ingestLimits } from './limits.js'
+import type { HeldFile, StagedFiles } from './staged-files.js'
+
+export interface ProposalPorts {
+  readonly shared: StoreShared
+  readonly files: StagedFiles
+  readonly markDirty: (peer: Peer) => void
+  readonly write: RegionStore['write']
+}
+
+const pollMs = 50
+
+export function rangeOfFiles(files: readonly StagedFile[]): KeyRange {
+  const keys = files.flatMap(({ smallest, largest }) => [smallest, largest]).sort(compareBytes)
+  return { start: keys[0]!, end: afterKey(keys.at(-1)!), last: keys.at(-1)!, single: false }
+}
+
+/** One attempt of a leader to ingest files, within one term and epoch: it gets them to a majority, and then proposes their entry. */
+export class IngestProposal implements PreparedIngest {
+  readonly #ports: ProposalPorts
+  readonly #context: RequestContext
+  readonly #peer: Peer
+  readonly #held: readonly HeldFile[]
+  readonly #region: Region
+  readonly #term: Term
+  readonly #deadlineMs: number
+  readonly #ready = new Set<PeerId>()
+  /** The replicas whose last attempt to get the files failed. */
+  readonly #failed = new Map<PeerId, string>()
+  #majorityAtMs: number | undefined
+  /** Set until the preparation has ended. */
+  #onPrepared: Done<PreparedIngest> | undefined
+  readonly files: readonly StagedFile[]
+  readonly range: KeyRange
+
+  constructor(ports: ProposalPorts, context: RequestContext, peer: Peer, held: readonly HeldFile[]) {
+    this.#ports = ports
+    this.#context = context
+    this.#peer = peer
+    this.#held = held
+    this.#region = peer.region!
+    this.#term = peer.node.term
+    this.#deadlineMs = this.#nowMs + (context.timeoutMs > 0 ? context.timeoutMs : storeLimits.requestTimeoutMs)
+    this.files = held.map(({ file }) => file)
+    this.range = rangeOfFiles(this.files)
+  }
+
+  get #nowMs(): number { return this.#ports.shared.env.clock.monotonicMs() }
+
+  prepare(done: Done<PreparedIngest>): void {
+    const { shared, files } = this.#ports
+    const { regionId, epoch: { version }, peers } = this.#region
+    const request = {
+      regionId, version, afterIndex: this.#peer.node.lastIndex, files: this.#held.map(({ name }) => name), safePoint: shared.safePoint.ts,
+    }
+    this.#onPrepared = done
+    for (const held of this.#held) {
+      held.isInUse = true
+      files.promise(held, { regionId, version }, request.afterIndex)
+    }
+    checkDeletedKeys(shared, this.files, request.safePoint, refusal => {
+      if (refusal !== undefined) return this.#end(refusal)
+      if (!shared.supports('sstIngest')) return this.#end(undefined)
+      this.#ready.add(this.#peer.peerId)
+      for (const replica of peers) if (replica.peerId !== this.#peer.peerId) this.#ask(replica, request)
+      this.#poll()
+    })
+  }
+
+  #ask(replica: PeerRef, request: Requests['PrepareIngest']): void {
+    const { shared } = this.#ports
+    if (this.#onPrepared === undefined) return
+    const fail = (reason: string): void => {
+      this.#failed.set(replica.peerId, `store ${replica.storeId}: ${reason}`)
+      shared.later(ingestLimits.retryMs, () => { this.#ask(replica, request) })
+    }
+    const channel = shared.deps.bulkChannel(replica.storeId)
+    if (channel === undefined) return fail('its address is unknown')
+    channel.send('PrepareIngest', request, { timeoutMs: Math.max(1, this.#deadlineMs - this.#nowMs) }, call => {
+      shared.guarded(() => {
+        if (!call.answered) fail(call.failure.kind)
+        else if (call.result.ok) this.#ready.add(replica.peerId)
+        else if (call.result.error.kind === 'InvalidArgument') this.#end(call.result.error)
+        else fail('reason' in call.result.error ? call.result.error.reason : call.result.error.kind)
+        this.#check()
+      })
+    })
+  }
+
+  #poll(): void {
+    this.#check()
+    if (this.#onPrepared !== undefined) this.#ports.shared.later(pollMs, () => { this.#poll() })
+  }
+
+  #check(): void {
+    if (this.#onPrepared === undefined) return
+    const { backlog, config } = this.#ports.shared
+    const [nowMs, { peers }] = [this.#nowMs, this.#region]
+    const refusal = this.#refusal()
+    if (refusal !== undefined) return this.#end(refusal)
+    const isLate = nowMs >= this.#deadlineMs
+    if (!haveMajority(peers, ({ peerId }) => this.#ready.has(peerId))) {
+      if (isLate) this.#end(busy(['no majority of the replicas has the files yet', ...this.#failed.values()].join('; ')))
+      return
+    }
+    const waitedMs = nowMs - (this.#majorityAtMs ??= nowMs)
+    const isAwaited = ({ peerId }: PeerRef): boolean =>
+      !this.#ready.has(peerId) && !this.#failed.has(peerId) && this.#peer.answers(peerId, nowMs, config.electionTicksMin * config.tickMs)
+    const isDelayed = (waitedMs < ingestLimits.stragglersMs && peers.some(isAwaited))
+      || (waitedMs < ingestLimits.backlogMsMax && backlog.isBehind)
+    if (isLate || !isDelayed) this.#end(undefined)
+  }
+
+  #end(refusal: ServerError | undefined): void {
+    const done = this.#onPrepared
+    if (done === undefined) return
+    this.#onPrepared = undefined
+    if (refusal !== undefined) this.cancel()
+    done(refusal === undefined ? ok(this) : err(refusal))
+  }
+
+  #refusal(): ServerError | undefined {
+    const found = leaderFor(this.#ports.shared, this.#context, this.range)
+    if (!found.ok) return found.error
+    const peer = found.value
+    const isSame = peer === this.#peer && peer.node.term === this.#term && sameEpoch(peer.region!.epoch, this.#region.epoch)
+    return isSame ? undefined : changed
+  }
+
+  cancel(): void { for (const held of this.#held) held.isInUse = false }
+
+  propose(onSettled: () => void, done: Done<unknown>): void {
+    const settle = (): void => {
+      this.cancel()
+      onSettled()
+    }
+    this.#ports.shared.guarded(() => {
+      // The preparation counted no replica if the feature was off.
+      const refusal = this.#refusal()
+        ?? (this.#ready.size === 0 ? this.#writePages(0, emptyBytes, settle, done) : this.#propose(settle, done))
+      if (refusal === undefined) return
+      settle()
+      done(err(refusal))
+    })
+  }
+
+  #propose(settle: () => void, done: Done<unknown>): ServerError | undefined {
+    const { shared, markDirty } = this.#ports
+    const peer = this.#peer
+    if (peer.isHandingOver || peer.isStuck) return busy('the leader is not accepting proposals')
+    const { epoch, peers } = this.#region
+    const entry = { names: this.#held.map(({ name }) => name), isPartial: this.#ready.size < peers.length }
+    const index = peer.node.lastIndex + 1
+    const awaitOutcome = (): void => {
+      const isOpen = !peer.isRemoved && peer.isLeader && peer.node.term === this.#term && peer.state!.visibleIndex < index
+      if (isOpen) shared.later(pollMs, awaitOutcome)
+      else settle()
+    }
+    const isProposed = peer.proposeAdmin(encodeIngest(entry, epoch, Math.floor(shared.env.clock.wallMs())), outcome => {
+      if (!outcome.ok && outcome.error.kind === 'Undetermined') awaitOutcome()
+      else settle()
+      if (!outcome.ok || outcome.value.kind === 'ingest') return done(outcome)
+      const region = peer.region!
+      done(err(region.epoch.version === epoch.version ? changed : epochNotMatch(shared, region, epoch.version)))
+    })
+    if (!isProposed) return peer.dropReason()
+    // The expiry sweeper and raw range deletes rely on having seen every write since they read.
+    peer.watch = undefined
+    peer.lastTxnIndex = index
+    shared.env.failpoint('ingest.proposed')
+    markDirty(peer)
+    return undefined
+  }
+
+  /** While some node lacks the feature, the rows go through the Raft log, a page at a time. A failure may leave a part of them written. */
+  #writePages(at: number, position: Uint8Array, settle: () => void, done: Done<unknown>): undefined {
+    const { shared, files, write } = this.#ports
+    const finish: Done<unknown> = result => {
+      settle()
+      done(result)
+    }
+    const file = this.files[at]
+    if (file === undefined) {
+      for (const held of this.#held) files.spend(held, this.#peer.node.lastIndex, false)
+      finish(ok(undefined))
+      return undefined
+    }
+    shared.engine.ingestFiles.read(file, position, ingestLimits.pageBytes, page => {
+      if (!page.ok) return finish(err(busy(`cannot read a staged file: ${page.error.message}`)))
+      const { records, next } = page.value
+      let isUnknown = false
+      let isSettled = false
+      const onSettled = (): void => { if (isUnknown) settle(); else isSettled = true }
+      write(this.#context, this.range, records, written => {
+        if (written.ok) return this.#writePages(next === undefined ? at + 1 : at, next ?? emptyBytes, settle, done)
+        const { error } = written
+        if (error.kind === 'ServerIsBusy' && this.#nowMs < this.#deadlineMs) {
+          return shared.later(error.backoffMs, () => { this.#writePages(at, position, settle, done) })
+        }
+        isUnknown = error.kind === 'Undetermined' && !isSettled
+        if (isUnknown) done(written)
+        else finish(written)
+      }, { term: this.#term, onSettled })
+    })
+    return undefined
+  }
+}
+
+const changed = busy('the region\'s leader or members changed during the ingest')

@@ -1,0 +1,138 @@
+import { copyBytes, toHex } from '../../common/bytes.js'
+import { contain, failed } from '../../common/containment.js'
+import type { ServerError } from '../../common/errors.js'
+import { storeId } from '../../common/ids.js'
+import { wholeRegion } from '../../common/key-range.js'
+import { err, ok } from '../../common/result.js'
+import type { Result } from '../../common/result.js'
+import { laterTs } from '../../common/ts-codec.js'
+import type { RpcHandler } from '../../transport/api.js'
+import type { RequestContext } from '../../wire/messages.js'
+import type { DiskWatch } from '../health/disk-watch.js'
+import { leaderFor } from '../requests.js'
+import { SnapshotRequests } from '../snapshot/snapshot-requests.js'
+import type { Done, FileTarget, FileUpload, PreparedIngest, StoreIngests } from './api.js'
+import { checkDeletedKeys } from './deleted-keys.js'
+import { FileFetches } from './file-fetches.js'
+import { IngestApply } from './ingest-apply.js'
+import type { IngestApplyPorts } from './ingest-apply.js'
+import { fileIdBytes, fileNameBytes } from './ingest-entry.js'
+import { IngestPace } from './ingest-pace.js'
+import { IngestProposal, rangeOfFiles } from './ingest-proposal.js'
+import type { ProposalPorts } from './ingest-proposal.js'
+import { busy, ingestLimits, invalid } from './limits.js'
+import { StagedFiles } from './staged-files.js'
+import type { HeldFile } from './staged-files.js'
+import { Uploads } from './uploads.js'
+
+export interface IngestPorts extends Pick<IngestApplyPorts, 'takerOf' | 'onIngested'>, Omit<ProposalPorts, 'files'> {
+  readonly disk: DiskWatch
+}
+
+/** The entry point of a store's bulk path. */
+export class Ingests implements StoreIngests {
+  readonly #ports: IngestPorts
+  readonly #files: StagedFiles
+  readonly #pace: IngestPace
+  readonly #uploads: Uploads
+  readonly #fetches: FileFetches
+  readonly snapshots: SnapshotRequests
+  readonly apply: IngestApply
+  readonly handlers: StoreIngests['handlers']
+
+  constructor(ports: IngestPorts) {
+    const { shared, disk, markDirty } = this.#ports = ports
+    const files = this.#files = new StagedFiles(shared)
+    this.#pace = new IngestPace(shared)
+    this.#uploads = new Uploads(shared, files, this.#pace, disk)
+    const fetches = this.#fetches = new FileFetches(shared, files, this.#uploads)
+    const snapshots = this.snapshots = new SnapshotRequests(shared, markDirty)
+    this.apply = new IngestApply({ ...ports, files, fetches, snapshots })
+    shared.ingests = this.apply
+    this.handlers = {
+      PrepareIngest: (...call) => { shared.guarded(() => { this.#prepareReplica(...call) }) },
+      RequestSnapshot: (...call) => { shared.guarded(() => { snapshots.serve(...call) }) },
+      ReadStagedFile: fetches.serve,
+    }
+  }
+
+  /** Finds the files of the previous process. */
+  start(): void { this.#files.load() }
+
+  patrol(nowMs: number): void {
+    for (const part of [this.#pace, this.#uploads, this.#files, this.snapshots]) part.patrol(nowMs)
+  }
+
+  open(fileId: Uint8Array, target: FileTarget): Result<FileUpload, ServerError> {
+    if (fileId.length !== fileIdBytes) return err(invalid(`the file's id (uuid) has ${fileId.length} bytes, and needs ${fileIdBytes}`))
+    return this.#uploads.open(fileId, target)
+  }
+
+  expiryAfter(ttlSeconds: number): number {
+    const { ttlClock } = this.#ports.shared
+    return Math.floor(ttlClock.nowMs() / 1_000) + ttlClock.paddingSeconds() + ttlSeconds
+  }
+
+  prepare(context: RequestContext, fileIds: readonly Uint8Array[], callback: Done<PreparedIngest>): void {
+    const { shared } = this.#ports
+    const done = contain(shared.env, callback, failed)
+    const found = leaderFor(shared, context, wholeRegion)
+    if (!found.ok) return done(found)
+    const peer = found.value
+    // Until then it may not have applied an earlier leader's entry for the same files, or know whether the cluster has the feature.
+    if (peer.knownTerm !== peer.node.term || shared.features === 0n) return done(err(busy('the leader has only just started')))
+    const held = this.#find(context, fileIds)
+    if (!held.ok) return done(held)
+    const inRange = leaderFor(shared, context, rangeOfFiles(held.value.map(({ file }) => file)))
+    if (!inRange.ok) return done(inRange)
+    shared.guarded(() => { new IngestProposal({ ...this.#ports, files: this.#files }, context, peer, held.value).prepare(done) })
+  }
+
+  #find({ regionId, epoch }: RequestContext, fileIds: readonly Uint8Array[]): Result<readonly HeldFile[], ServerError> {
+    const { filesPerIngestMax } = ingestLimits
+    if (fileIds.length === 0 || fileIds.length > filesPerIngestMax) {
+      return err(invalid(`an ingest takes 1 to ${filesPerIngestMax} files, not ${fileIds.length}`))
+    }
+    const found = new Set<HeldFile>()
+    for (const id of fileIds) {
+      const held = this.#files.withId(id)
+      if (held?.isInUse === true) return err(busy('another ingest of the file is in progress'))
+      if (held === undefined || held.isSpent || held.target.regionId !== regionId || held.target.version !== epoch.version) {
+        return err(invalid(`this store has no file ${toHex(id.subarray(0, fileIdBytes))} for this epoch of the region: it expired, was `
+          + 'ingested, or was written to another store; write it again'))
+      }
+      found.add(held)
+    }
+    return ok([...found])
+  }
+
+  /** Responds when the files are durable here. The local replica may lag, or not exist yet. */
+  readonly #prepareReplica: RpcHandler<'PrepareIngest'> = ({ regionId, version, afterIndex, files, safePoint }, respond, { nodeId }) => {
+    const { shared } = this.#ports
+    if (files.length > ingestLimits.filesPerIngestMax || files.some(({ length }) => length !== fileNameBytes)) {
+      return respond(err(invalid('the list of files is malformed')))
+    }
+    const [names, target] = [files.map(copyBytes), { regionId, version }]
+    const promise = (): HeldFile[] => {
+      const found = names.flatMap(name => this.#files.get(name) ?? [])
+      for (const held of found) this.#files.promise(held, target, afterIndex)
+      return found
+    }
+    promise()
+    this.#fetches.run({ names, target, sources: [storeId(nodeId)], isCommitted: false }, hasAll => {
+      const held = promise()
+      if (!hasAll) return respond(err(busy('it could not fetch the files, or has no space for them')))
+      checkDeletedKeys(shared, held.map(({ file }) => file), laterTs(safePoint, shared.safePoint.ts), refusal => {
+        respond(refusal === undefined ? ok({}) : err(refusal))
+      })
+    })
+  }
+
+  metrics(): Readonly<Record<string, number>> {
+    const { ingests, bytes } = this.apply.counts
+    return {
+      ingest_staged_files: this.#files.count + this.#uploads.count, ingest_staged_bytes: this.#uploads.bytes, ingests_total: ingests,
+      ingest_bytes_total: bytes, ingest_files_fetched_total: this.#fetches.fetched, ingest_snapshots_requested_total: this.snapshots.sent,
+    }
+  }
+}

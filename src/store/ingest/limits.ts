@@ -1,0 +1,29 @@
+import type { ServerError } from '../../common/errors.js'
+
+export const ingestLimits = {
+  /** Files that are being written, each with up to three open SST files. */
+  uploadsMax: 128,
+  filesMax: 65_536,
+  filesPerIngestMax: 8_192,
+  /** Staging stops when less than this is free beyond the disk reserve, unless the disk is so small that this is over a tenth of it. */
+  freeBytesMin: 2 ** 30,
+  /** The size of a page that is copied between stores, or written through the Raft log. */
+  pageBytes: 512 << 10,
+  pageTimeoutMs: 30_000,
+  /** The pause before a failed fetch, preparation or ingest is tried again. */
+  retryMs: 300,
+  /** Once a majority has the files, the leader waits this long for the other replicas that respond. */
+  stragglersMs: 2_000,
+  /** How long an ingest is delayed while compaction is behind. */
+  backlogMsMax: 5_000,
+  /** With this many foreground requests and entries a second, staging gets 1/`busyShare` of its rate. */
+  busyPerSecond: 200,
+  busyShare: 8,
+  /** A replica that waits for a requested snapshot accepts no entries for this long after each response of the leader. */
+  pauseMs: 1_500,
+  /** The deleted keys that one replica compares with a file from below the GC safe point. */
+  deletedKeysMax: 1 << 18,
+} as const
+
+export const busy = (reason: string, backoffMs: number = ingestLimits.retryMs): ServerError => ({ kind: 'ServerIsBusy', reason, backoffMs })
+export const invalid = (reason: string): ServerError => ({ kind: 'InvalidArgument', reason })

@@ -1,0 +1,137 @@
+import { ByteReader, ByteWriter } from '../../common/byte-codec.js'
+import { equalBytes, toHex } from '../../common/bytes.js'
+import { regionId } from '../../common/ids.js'
+import type { LogIndex } from '../../common/ids.js'
+import type { StagedFile } from '../../engine/api.js'
+import type { StoreShared } from '../shared.js'
+import type { FileTarget } from './api.js'
+import { fileNameOf } from './ingest-entry.js'
+
+const labelVersion = 1
+
+export const encodeLabel = (id: Uint8Array, target: FileTarget): Uint8Array =>
+  new ByteWriter('wide').uint(labelVersion).bytes(id).uint(target.regionId).uint(target.version).finish()
+
+/** A sealed file, and what keeps it. */
+export interface HeldFile {
+  readonly file: StagedFile
+  readonly id: Uint8Array
+  readonly name: Uint8Array
+  target: FileTarget
+  touchedAtMs: number
+  /** A leader may propose it after this index, so an entry at or below it is not its last use. */
+  promisedAfter: number | undefined
+  /** This replica has ingested it. */
+  isSpent: boolean
+  /** The local leader is preparing or proposing it. */
+  isInUse: boolean
+  /** The end of the region's log when the file expired. */
+  expiredAt: LogIndex | undefined
+  /** Set while its removal waits for a flush. */
+  removal: object | undefined
+}
+
+/**
+ * The sealed files of a store. A file is removed when no entry in the local log can need it, and only after the next flush of the engine,
+ * because until then a crash could bring back an applied index from before its entry.
+ */
+export class StagedFiles {
+  readonly #shared: StoreShared
+  readonly #byName = new Map<string, HeldFile>()
+  /** The latest file with each id. */
+  readonly #byId = new Map<string, HeldFile>()
+  #bytes = 0
+
+  constructor(shared: StoreShared) { this.#shared = shared }
+
+  get count(): number { return this.#byName.size }
+  get bytes(): number { return this.#bytes }
+
+  load(): void { for (const file of this.#shared.engine.ingestFiles.list()) this.add(file) }
+
+  add(file: StagedFile): void {
+    const label = new ByteReader(file.label, 'label of a staged file', 'wide')
+    label.uint()
+    const id = label.bytes()
+    const target = { regionId: regionId(label.uint()), version: label.uint() }
+    const name = fileNameOf(id, file)
+    let held = this.get(name)
+    if (held === undefined) {
+      held = {
+        file, id, name, target, touchedAtMs: 0, promisedAfter: undefined, isSpent: false, isInUse: false, expiredAt: undefined,
+        removal: undefined,
+      }
+      this.#byName.set(toHex(name), held)
+      this.#bytes += file.bytes
+    } else {
+      this.#shared.engine.ingestFiles.remove(file)
+      held.isSpent = false
+      if (held.promisedAfter === undefined) held.target = target
+    }
+    this.#byId.set(toHex(id), held)
+    this.touch(held)
+  }
+
+  get(name: Uint8Array): HeldFile | undefined { return this.#byName.get(toHex(name)) }
+  withId(id: Uint8Array): HeldFile | undefined { return this.#byId.get(toHex(id)) }
+
+  /** Restarts the file's idle time, and cancels its removal. */
+  touch(held: HeldFile): void {
+    held.touchedAtMs = this.#shared.env.clock.monotonicMs()
+    held.expiredAt = held.removal = undefined
+  }
+
+  /** Keeps the file for an entry after `index` in the log of `target`. */
+  promise(held: HeldFile, target: FileTarget, index: number): void {
+    held.promisedAfter = Math.max(index, held.target.regionId === target.regionId ? held.promisedAfter ?? 0 : 0)
+    held.target = target
+    held.isSpent = false
+    this.touch(held)
+  }
+
+  /** The entry at `index` has been applied. @param isKept  another replica may want to fetch the file */
+  spend(held: HeldFile, index: LogIndex, isKept: boolean): void {
+    if (index <= (held.promisedAfter ?? 0)) return
+    held.isSpent = true
+    held.promisedAfter = undefined
+    if (!isKept) this.#release(held)
+    // The client's own stream to this replica may have produced other contents than the leader's, such as other expiry times.
+    for (const other of this.#byName.values()) {
+      if (other !== held && other.promisedAfter === undefined && !other.isSpent && equalBytes(other.id, held.id)) this.#release(other)
+    }
+  }
+
+  patrol(nowMs: number): void {
+    for (const held of this.#byName.values()) {
+      if (held.removal === undefined && !held.isInUse && this.#isOrphan(held, nowMs)) this.#release(held)
+    }
+  }
+
+  #isOrphan(held: HeldFile, nowMs: number): boolean {
+    const { peers, config } = this.#shared
+    const isIdle = nowMs - held.touchedAtMs >= config.ingestIdleMs
+    if (held.isSpent) return isIdle || this.#bytes > config.stagedBytesMax / 2
+    const peer = peers.get(held.target.regionId)
+    if (peer?.state === undefined) return isIdle
+    if (peer.state.region.epoch.version > held.target.version) return true
+    // Time alone removes nothing that the log may need: an entry that only another replica has may still be committed, until this one
+    // has applied an entry of the current term, and its log as it was when the file expired.
+    if (!isIdle || peer.state.appliedTerm !== peer.node.term) return false
+    const { lastIndex } = peer.node
+    return peer.state.appliedIndex >= Math.min(held.expiredAt ??= lastIndex, lastIndex)
+  }
+
+  #release(held: HeldFile): void {
+    const removal = held.removal = {}
+    this.#shared.flushes.soon(() => { if (held.removal === removal) this.drop(held) })
+  }
+
+  /** Removes the file at once. */
+  drop(held: HeldFile): void {
+    if (this.get(held.name) !== held) return
+    this.#byName.delete(toHex(held.name))
+    if (this.withId(held.id) === held) this.#byId.delete(toHex(held.id))
+    this.#bytes -= held.file.bytes
+    this.#shared.engine.ingestFiles.remove(held.file)
+  }
+}

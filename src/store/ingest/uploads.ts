@@ -1,0 +1,135 @@
+import type { ServerError, StorageError } from '../../common/errors.js'
+import { err, ok } from '../../common/result.js'
+import type { Result } from '../../common/result.js'
+import type { FileDone } from '../../engine/api.js'
+import type { DiskWatch } from '../health/disk-watch.js'
+import type { StoreShared } from '../shared.js'
+import type { Done, FileTarget, FileUpload } from './api.js'
+import type { IngestPace } from './ingest-pace.js'
+import { busy, ingestLimits, invalid } from './limits.js'
+import { encodeLabel } from './staged-files.js'
+import type { StagedFiles } from './staged-files.js'
+
+interface Open {
+  readonly upload: FileUpload
+  bytes: number
+  touchedAtMs: number
+}
+
+/** The client has to start the file again, so the backoff is too long for the gateway to repeat the request. */
+const later = (reason: string): ServerError => busy(reason, 3_000)
+const gone = later('the file was idle for too long, or an earlier write to it failed: write it again')
+
+/** The files that a store is writing, and the limits on all staged data. */
+export class Uploads {
+  readonly #shared: StoreShared
+  readonly #files: StagedFiles
+  readonly #pace: IngestPace
+  readonly #disk: DiskWatch
+  readonly #open = new Set<Open>()
+
+  constructor(shared: StoreShared, files: StagedFiles, pace: IngestPace, disk: DiskWatch) {
+    this.#shared = shared
+    this.#files = files
+    this.#pace = pace
+    this.#disk = disk
+  }
+
+  get count(): number { return this.#open.size }
+  /** Of open and sealed files. */
+  get bytes(): number { return [...this.#open].reduce((sum, { bytes }) => sum + bytes, this.#files.bytes) }
+
+  /** @param isCommitted  a committed entry needs the file, so only a full disk refuses it */
+  open(id: Uint8Array, target: FileTarget, isCommitted = false): Result<FileUpload, ServerError> {
+    const refusal = isCommitted ? undefined : this.#countRefusal() ?? this.#spaceRefusal(0)
+    if (refusal !== undefined) return err(refusal)
+    const { engine, env, config } = this.#shared
+    const writer = engine.ingestFiles.create()
+    const label = encodeLabel(id, target)
+    const all = this.#open
+    const fail = (done: Done<never>, error: ServerError): void => {
+      upload.discard()
+      done(err(error))
+    }
+    const step = <T>(done: Done<never>, start: (finish: FileDone<T>) => void, then: (value: T) => void): void => {
+      if (!upload.isOpen) return done(err(gone))
+      // It is not idle while it waits for the disk or for the rate limit.
+      open.touchedAtMs = Infinity
+      start(result => { this.#shared.guarded(() => { if (result.ok) then(result.value); else fail(done, this.#errorOf(result.error)) }) })
+    }
+    const upload: FileUpload = {
+      get isOpen() { return all.has(open) },
+      scratchPath: writer.scratchPath,
+      touch: () => { open.touchedAtMs = env.clock.monotonicMs() },
+      discard: () => { if (all.delete(open)) writer.discard() },
+      add: (records, done) => {
+        const full = isCommitted ? undefined : this.#spaceRefusal(records.length)
+        if (full !== undefined) return fail(done, full)
+        open.bytes += records.length
+        step<undefined>(done, finish => { writer.add(records, finish) }, () => {
+          this.#pace.take(records.length, () => {
+            upload.touch()
+            done(ok(undefined))
+          })
+        })
+      },
+      convert: (file, done) => {
+        step(done, (finish: Parameters<typeof writer.convert>[2]) => { writer.convert(file, config.stagedBytesMax, finish) }, range => {
+          upload.touch()
+          done(ok(range))
+        })
+      },
+      seal: done => {
+        step(done, (finish: Parameters<typeof writer.seal>[1]) => { writer.seal(label, finish) }, file => {
+          // The size of converted rows is known only now.
+          const unpaid = file.bytes - open.bytes
+          const error = !all.delete(open) ? gone : unpaid > 0 ? this.#spaceRefusal(file.bytes) : undefined
+          env.failpoint('ingest.staged')
+          if (error !== undefined || file.bytes === 0) {
+            engine.ingestFiles.remove(file)
+            return done(error === undefined ? ok(file) : err(error))
+          }
+          open.bytes = file.bytes
+          all.add(open)
+          const pace = (go: () => void): void => { if (unpaid > 0) this.#pace.take(unpaid, go); else go() }
+          pace(() => {
+            all.delete(open)
+            this.#files.add(file)
+            done(ok(file))
+          })
+        })
+      },
+    }
+    const open: Open = { upload, bytes: 0, touchedAtMs: env.clock.monotonicMs() }
+    all.add(open)
+    return ok(upload)
+  }
+
+  #countRefusal(): ServerError | undefined {
+    const { uploadsMax, filesMax } = ingestLimits
+    if (this.#open.size >= uploadsMax) return later(`${uploadsMax} files are being staged, which is the limit; try again later`)
+    return this.#files.count >= filesMax ? later(`${filesMax} files are staged, which is the limit; ingest some first`) : undefined
+  }
+
+  #spaceRefusal(moreBytes: number): ServerError | undefined {
+    const { config: { stagedBytesMax, reserveDiskBytes }, deps } = this.#shared
+    const total = this.bytes + moreBytes
+    if (total > stagedBytesMax) {
+      return later(`staged files would hold ${total} bytes, at most ${stagedBytesMax}: ingest some first, or raise import.max-staged-size`)
+    }
+    const { capacityBytes, availableBytes } = this.#disk.space
+    const keptBytes = reserveDiskBytes + Math.min(ingestLimits.freeBytesMin, capacityBytes / 10)
+    if (!this.#disk.isFull && (capacityBytes === 0 || availableBytes >= keptBytes + moreBytes)) return undefined
+    const reason = `cannot stage a file: ${availableBytes} bytes are free, and ${Math.ceil(keptBytes)} must stay free; add space`
+    return { kind: 'DiskFull', storeIds: [deps.storeId], reason }
+  }
+
+  #errorOf({ code, message }: StorageError): ServerError {
+    if (code === 'noSpace') return { kind: 'DiskFull', storeIds: [this.#shared.deps.storeId], reason: `cannot stage a file: ${message}` }
+    return code === 'invalid' || code === 'corruption' ? invalid(message) : later(`cannot stage a file: ${message}`)
+  }
+
+  patrol(nowMs: number): void {
+    for (const { upload, touchedAtMs } of this.#open) if (nowMs - touchedAtMs >= this.#shared.config.ingestIdleMs) upload.discard()
+  }
+}

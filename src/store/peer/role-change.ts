@@ -1,0 +1,19 @@
+import type { StoreShared } from '../shared.js'
+import type { Turn } from '../turn.js'
+import type { Peer } from './peer.js'
+
+/** Called from a turn, when a peer's role or leader has changed. */
+export function onRoleChange(shared: StoreShared, turn: Turn, peer: Peer): void {
+  const { node } = peer
+  shared.env.log('info', 'peer.role', { region: peer.regionId, role: node.role, term: node.term, leader: node.lead })
+  if (peer.isLeader) {
+    shared.counters.elections++
+    const now = shared.env.clock.monotonicMs()
+    for (const one of peer.region?.peers ?? []) peer.heardFrom.set(one.peerId, now)
+    peer.lastReadMs = now
+  } else {
+    peer.onDeposed()
+    turn.refuseReads(peer)
+    shared.observers.following(peer.regionId)
+  }
+}

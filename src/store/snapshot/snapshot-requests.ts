@@ -1,0 +1,103 @@
+import type { PeerId } from '../../common/ids.js'
+import { haveMajority } from '../../common/region.js'
+import { err, ok } from '../../common/result.js'
+import { MessageType } from '../../raft/types.js'
+import type { RpcHandler } from '../../transport/api.js'
+import type { RaftEnvelope } from '../../wire/messages.js'
+import { busy, ingestLimits } from '../ingest/limits.js'
+import type { Peer } from '../peer/peer.js'
+import type { StoreShared } from '../shared.js'
+
+/**
+ * Lets a follower that cannot apply its log request a Raft snapshot. It stops accepting entries, and the leader sends a snapshot from
+ * beyond the follower's last entry. The others have then committed that index without the follower, so nothing depends on its log, which
+ * the installation deletes. If the region cannot commit without it, the follower keeps accepting entries and asks again later.
+ */
+export class SnapshotRequests {
+  readonly #shared: StoreShared
+  readonly #markDirty: (peer: Peer) => void
+  /** The replicas that drop appends, until a time or until a snapshot has replaced their state. */
+  readonly #paused = new Map<Peer, { readonly untilMs: number; readonly state: Peer['state'] }>()
+  readonly #asking = new WeakSet<Peer>()
+  /** When each replica noticed that it has lost its log, or last asked because of that. */
+  readonly #wipedAtMs = new WeakMap<Peer, number>()
+  /** On a leader: the followers that it has allowed to pause, and until when. */
+  readonly #allowed = new WeakMap<Peer, Map<PeerId, number>>()
+  sent = 0
+
+  constructor(shared: StoreShared, markDirty: (peer: Peer) => void) {
+    this.#shared = shared
+    this.#markDirty = markDirty
+  }
+
+  get #nowMs(): number { return this.#shared.env.clock.monotonicMs() }
+
+  /** Sees every Raft message. @returns false if it must be dropped */
+  // hot path: bench put
+  admits({ regionId, message: { type, commit, to } }: RaftEnvelope): boolean {
+    if (this.#paused.size === 0 && type !== MessageType.Heartbeat) return true
+    const peer = this.#shared.peers.get(regionId)
+    if (peer?.peerId !== to) return true
+    if (peer.state === undefined && type === MessageType.Heartbeat && commit > peer.node.lastIndex) this.#onLogLost(peer)
+    return type !== MessageType.Append || !this.#isPaused(peer)
+  }
+
+  patrol(): void { for (const peer of this.#paused.keys()) this.#isPaused(peer) }
+
+  #isPaused(peer: Peer): boolean {
+    const pause = this.#paused.get(peer)
+    if (pause !== undefined && pause.untilMs > this.#nowMs && pause.state === peer.state) return true
+    this.#paused.delete(peer)
+    return false
+  }
+
+  /** Call it repeatedly while the replica needs a snapshot. */
+  ask(peer: Peer): void {
+    const { regionId, peerId, leaderRef, state, node: { lastIndex } } = peer
+    const channel = leaderRef && this.#shared.deps.bulkChannel(leaderRef.storeId)
+    if (channel === undefined || peer.isInstalling || this.#asking.has(peer)) return
+    this.#asking.add(peer)
+    const request = { regionId, peerId, lastIndex, isPaused: state === undefined || this.#isPaused(peer) }
+    channel.send('RequestSnapshot', request, { timeoutMs: ingestLimits.pauseMs }, call => {
+      this.#asking.delete(peer)
+      const untilMs = this.#nowMs + ingestLimits.pauseMs
+      if (state !== undefined && call.answered && call.result.ok) this.#paused.set(peer, { untilMs, state })
+      else this.#paused.delete(peer)
+    })
+  }
+
+  /**
+   * A heartbeat commits entries that a replica lost in an interrupted installation. The leader sends another snapshot by itself only if
+   * it has truncated those entries, which it need not have if the first snapshot was requested.
+   */
+  #onLogLost(peer: Peer): void {
+    const sinceMs = this.#wipedAtMs.get(peer)
+    if (sinceMs !== undefined && this.#nowMs - sinceMs < ingestLimits.pauseMs) return
+    this.#wipedAtMs.set(peer, this.#nowMs)
+    if (sinceMs !== undefined && this.#shared.supports('sstIngest')) this.ask(peer)
+  }
+
+  readonly serve: RpcHandler<'RequestSnapshot'> = ({ regionId, peerId, lastIndex, isPaused }, respond) => {
+    const { peers, config, timetable } = this.#shared
+    const peer = peers.get(regionId)
+    if (peer?.state === undefined || !peer.isLeader || peer.isTaken) return respond(err({ kind: 'NotLeader', regionId, leader: undefined }))
+    peer.wake()
+    timetable.plan(peer)
+    const nowMs = this.#nowMs
+    const allowed = this.#allowed.get(peer) ?? new Map<PeerId, number>()
+    this.#allowed.set(peer, allowed)
+    for (const [id, untilMs] of allowed) if (untilMs <= nowMs) allowed.delete(id)
+    const silentMsMax = config.electionTicksMin * config.tickMs
+    const takesEntries = ({ peerId: id }: { readonly peerId: PeerId }): boolean =>
+      id !== peerId && !allowed.has(id) && peer.answers(id, nowMs, silentMsMax)
+    const isBeyond = peer.state.visibleIndex > lastIndex
+    if (!isBeyond && !haveMajority(peer.state.region.peers, takesEntries)) {
+      return respond(err(busy('the region cannot commit without this replica')))
+    }
+    allowed.set(peerId, nowMs + ingestLimits.pauseMs)
+    if (isPaused && isBeyond && peer.node.sendSnapshot(peerId)) this.sent++
+    else if (isPaused && peer.node.lastIndex <= lastIndex) peer.proposeMark()
+    this.#markDirty(peer)
+    respond(ok({}))
+  }
+}

@@ -1,0 +1,162 @@
+import { emptyBytes } from '../../common/bytes.js'
+import type { ServerError } from '../../common/errors.js'
+import type { RegionId, Ts } from '../../common/ids.js'
+import { afterKey } from '../../common/key-range.js'
+import type { KeyRange } from '../../common/key-range.js'
+import { ceilDecoded } from '../../common/memcomparable.js'
+import { err, ok } from '../../common/result.js'
+import type { Result } from '../../common/result.js'
+import { laterTs, readTs, tsBytes, tsZero } from '../../common/ts-codec.js'
+import { Cf } from '../../engine/api.js'
+import type { Row, ScanPage } from '../../engine/api.js'
+import { BatchWriter } from '../../engine/batch-writer.js'
+import { afterVersions, engineKeyOfVersion } from '../../mvcc/keys.js'
+import { unknownChange } from '../../mvcc/last-change.js'
+import { decodeLock, encodeLock } from '../../mvcc/lock.js'
+import { decodeWrite, encodeWrite, lastChangeAt } from '../../mvcc/write.js'
+import { readLater } from '../../store/api.js'
+import type { PreparedIngest, StoreApi } from '../../store/api.js'
+import type { RpcHandler } from '../../transport/api.js'
+import type { RequestContext } from '../../wire/messages.js'
+import type { RegionBar } from '../range-deletes.js'
+
+type Done = (result: Result<unknown, ServerError>) => void
+
+/** The transaction service's part in an ingest. */
+export interface IngestGuards {
+  /** Rejects the region's transactional commands. Undefined while a range delete does that. */
+  readonly bar: (regionId: RegionId, range: KeyRange) => RegionBar | undefined
+  /** Returns why versions may not be ingested between these wire keys. */
+  readonly watchRefusal: (regionId: RegionId, bounds: readonly Uint8Array[]) => ServerError | undefined
+  /** Fails if PD has not issued the timestamp. */
+  readonly checkTs: (ts: Ts, done: Done) => void
+}
+
+interface IngestFilesPorts extends IngestGuards { readonly store: Pick<StoreApi, 'ingests' | 'read' | 'write'> }
+
+const deleting = err<ServerError>({ kind: 'ServerIsBusy', reason: 'a range of rows is being deleted', backoffMs: 20 })
+
+export function ingestFiles(ports: IngestFilesPorts): RpcHandler<'IngestFiles'> {
+  /** The ingests of versions that wait for the one in progress in their region. Each holds a staged file, which bounds them. */
+  const queues = new Map<RegionId, (() => void)[]>()
+  const next = (regionId: RegionId): void => {
+    const start = queues.get(regionId)!.shift()
+    if (start === undefined) queues.delete(regionId)
+    else start()
+  }
+  return ({ context, fileIds }, respond) => {
+    const done: Done = result => { respond(result.ok ? ok({}) : result) }
+    ports.store.ingests.prepare(context, fileIds, prepared => {
+      if (!prepared.ok) return respond(prepared)
+      if (prepared.value.files.every(({ newestTs }) => newestTs === tsZero)) return prepared.value.propose(() => {}, done)
+      const { regionId } = context
+      const start = (): void => { new VersionIngest(ports, context, prepared.value, done, () => { next(regionId) }).run() }
+      const queue = queues.get(regionId)
+      queues.set(regionId, queue ?? [])
+      if (queue === undefined) start()
+      else queue.push(start)
+    })
+  }
+}
+
+/**
+ * Ingests committed versions. Locks, and Lock and Rollback records, send readers straight to the last change that they know of, so a
+ * version that arrives below them would stay hidden. The leader therefore stops the region's transactional commands, waits for those in
+ * flight, and erases these pointers in the files' range before it proposes.
+ */
+class VersionIngest {
+  readonly #ports: IngestFilesPorts
+  readonly #context: RequestContext
+  readonly #prepared: PreparedIngest
+  readonly #done: Done
+  readonly #onEnded: () => void
+  /** All versions and locks of the files' keys. */
+  readonly #span: KeyRange
+  readonly #oldestTs: Ts
+  #bar: RegionBar | undefined
+  #hasEnded = false
+
+  constructor(ports: IngestFilesPorts, context: RequestContext, prepared: PreparedIngest, done: Done, onEnded: () => void) {
+    this.#ports = ports
+    this.#context = context
+    this.#prepared = prepared
+    this.#done = done
+    this.#onEnded = onEnded
+    const { start, last = start } = prepared.range
+    const lastKey = engineKeyOfVersion(last)
+    this.#span = { start: engineKeyOfVersion(start), end: afterVersions(lastKey), last: lastKey, single: false }
+    this.#oldestTs = prepared.files.map(({ oldestTs }) => oldestTs).filter(ts => ts !== tsZero).reduce((low, ts) => ts < low ? ts : low)
+  }
+
+  run(): void {
+    const { store, bar, checkTs } = this.#ports
+    checkTs(this.#prepared.files.reduce((latest, { newestTs }) => laterTs(latest, newestTs), tsZero), checked => {
+      if (!checked.ok) return this.#fail(checked)
+      this.#bar = bar(this.#context.regionId, this.#span)
+      if (this.#bar === undefined) return this.#fail(deleting)
+      // Once an empty write is visible, so are all commands that were proposed before it.
+      store.write(this.#context, this.#prepared.range, emptyBytes, written => {
+        if (written.ok) this.#erase(Cf.Lock, this.#span.start)
+        else this.#fail(written)
+      })
+    })
+  }
+
+  #erase(cf: Cf, start: Uint8Array): void {
+    const { store } = this.#ports
+    const { range } = this.#prepared
+    store.read(this.#context, range, viewed => {
+      if (!viewed.ok) return this.#fail(viewed)
+      const view = viewed.value
+      const options = { cf, start, end: this.#span.end, rowsMax: 4_096, bytesMax: 1 << 20, isOnce: true }
+      readLater<ScanPage>(view, done => view.reader.scanLater(options, done), ({ rows, more, resume }) => {
+        const goOn: Done = written => {
+          if (!written.ok) this.#fail(written)
+          else if (more) this.#erase(cf, resume ?? afterKey(rows.at(-1)!.key))
+          else if (cf === Cf.Lock) this.#erase(Cf.Write, this.#span.start)
+          else this.#propose()
+        }
+        const records = this.#withoutPointers(cf, rows)
+        if (this.#bar!.isDisturbed()) this.#fail(deleting)
+        else if (records.length === 0) goOn(ok(undefined))
+        else store.write(this.#context, range, records, goOn, { term: view.term })
+      }, result => { if (!result.ok) this.#fail(result) })
+    })
+  }
+
+  #withoutPointers(cf: Cf, rows: readonly Row[]): Uint8Array {
+    const writer = new BatchWriter()
+    for (const { key, value } of rows) {
+      if (cf === Cf.Lock) {
+        const lock = decodeLock(value)
+        if (lock.lastChange.versions > 0) writer.put(cf, key, encodeLock({ ...lock, lastChange: unknownChange }))
+      } else if (lastChangeAt(value) >= 0 && readTs(key, key.length - tsBytes) > this.#oldestTs) {
+        writer.put(cf, key, encodeWrite({ ...decodeWrite(value), lastChange: unknownChange }))
+      }
+    }
+    return writer.view()
+  }
+
+  #propose(): void {
+    const { start, last } = this.#span
+    const refusal = this.#ports.watchRefusal(this.#context.regionId, [start, last!].map(ceilDecoded))
+    if (refusal !== undefined) this.#fail(err(refusal))
+    else if (this.#bar!.isDisturbed()) this.#fail(deleting)
+    else this.#prepared.propose(() => { this.#end() }, this.#done)
+  }
+
+  /** Nothing was ingested, even if the outcome of a preparatory write is unknown. */
+  #fail({ error }: Result<unknown, ServerError> & { readonly ok: false }): void {
+    if (this.#hasEnded) return
+    this.#prepared.cancel()
+    this.#end()
+    this.#done(err(error.kind === 'Undetermined' ? { kind: 'ServerIsBusy', reason: error.reason, backoffMs: 100 } : error))
+  }
+
+  #end(): void {
+    if (this.#hasEnded) return
+    this.#hasEnded = true
+    this.#bar?.lift()
+    this.#onEnded()
+  }
+}

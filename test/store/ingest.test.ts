@@ -1,0 +1,230 @@
+import t from 'tap'
+import type { Test } from 'tap'
+import { utf8 } from '../../src/common/bytes.js'
+import type { ServerError } from '../../src/common/errors.js'
+import { regionId, ts } from '../../src/common/ids.js'
+import type { Result } from '../../src/common/result.js'
+import { Cf } from '../../src/engine/api.js'
+import { BatchWriter } from '../../src/engine/batch-writer.js'
+import { versionKey } from '../../src/mvcc/keys.js'
+import { unknownChange } from '../../src/mvcc/last-change.js'
+import { encodeWrite, newWrite, WriteType } from '../../src/mvcc/write.js'
+import { MessageType } from '../../src/raft/types.js'
+import type { PreparedIngest, StoreConfig } from '../../src/store/api.js'
+import { features, ownFeatures } from '../../src/wire/features.js'
+import type { Machine } from './kit.js'
+import { Stores } from './situation-kit.js'
+
+type Outcome<T> = Result<T, ServerError>
+const rowsOf = (value: string, ...keys: string[]): Uint8Array =>
+  keys.reduce((writer, key) => writer.put(Cf.Default, utf8(key), utf8(value)), new BatchWriter()).finish()
+
+class Importing extends Stores {
+  #files = 0
+
+  constructor(config: Partial<StoreConfig> = {}) {
+    super(3, { ingestIdleMs: 5_000, ...config })
+  }
+
+  metric(store: number, name: string): number { return this.on(store).store!.metrics()[name]! }
+
+  wait<T>(start: (done: (result: Outcome<T>) => void) => void): Outcome<T> {
+    let outcome: Outcome<T> | undefined
+    start(result => { outcome = result })
+    this.must('a response', () => outcome !== undefined)
+    return outcome!
+  }
+
+  /** Stages a file on the region's leader only. */
+  stage(records: Uint8Array, id = 1): Outcome<Uint8Array> {
+    const fileId = new Uint8Array(16).fill(++this.#files)
+    const opened = this.elect(id).store!.ingests.open(fileId, { regionId: regionId(id), version: this.region(id).epoch.version })
+    if (!opened.ok) return opened
+    const added = this.wait<undefined>(done => { opened.value.add(records, done) })
+    const sealed = added.ok ? this.wait<unknown>(done => { opened.value.seal(done) }) : added
+    return sealed.ok ? { ok: true, value: fileId } : sealed
+  }
+
+  prepare(records: Uint8Array, id = 1): Outcome<PreparedIngest> {
+    const staged = this.stage(records, id)
+    return staged.ok ? this.wait(done => { this.leader(id)!.store!.ingests.prepare(this.context(this.region(id)), [staged.value], done) }) : staged
+  }
+
+  propose(prepared: Outcome<PreparedIngest>): Outcome<unknown> {
+    return prepared.ok ? this.wait(done => { prepared.value.propose(() => {}, done) }) : prepared
+  }
+
+  ingest(records: Uint8Array, id = 1): Outcome<unknown> { return this.propose(this.prepare(records, id)) }
+
+  /** Every store gets these rows, and removes its files. */
+  mustHave(t: Test, rows: Record<string, string | undefined>): void {
+    const seen = (machine: Machine): unknown[] => Object.keys(rows).map(key => this.row(machine, key))
+    const isClean = ({ engine }: Machine): boolean => engine!.ingestFiles.list().length === 0
+    this.world.until(() => this.machines.every(one => String(seen(one)) === String(Object.values(rows)) && isClean(one)), 40_000)
+    t.same(this.machines.map(one => [seen(one), isClean(one)]), this.machines.map(() => [Object.values(rows), true]))
+    t.same(this.fatal, [])
+  }
+}
+
+await t.test('followers fetch a file before its small entry, and every store removes it afterwards', async t => {
+  const stores = new Importing()
+  stores.mustPut('a', 'old')
+  let entryBytes = 0
+  stores.onSend = ({ message }) => { for (const { data } of message.entries) entryBytes = Math.max(entryBytes, data.length) }
+  const value = 'x'.repeat(10_000)
+  t.match(stores.ingest(rowsOf(value, 'a', 'b')), { ok: true })
+  t.equal(stores.mustGet('a'), value)
+  t.ok(entryBytes < 100)
+  stores.mustHave(t, { a: value, b: value })
+  t.same([1, 2, 3].map(store => stores.metric(store, 'ingest_files_fetched_total')), [0, 1, 1])
+  t.equal(stores.snapshots, 0)
+})
+
+await t.test('nothing is proposed without a majority, or in another epoch', async t => {
+  const stores = new Importing({ electionTicksMin: 300 })
+  const prepared = stores.prepare(rowsOf('v', 'a', 'z'))
+  stores.splitOff('m')
+  t.match(stores.propose(prepared), { error: { kind: 'EpochNotMatch' } })
+  t.match(stores.ingest(rowsOf('v', 'a', 'z')), { error: { kind: 'KeyNotInRegion' } })
+  stores.isolate(1)
+  t.match(stores.prepare(rowsOf('v', 'z')), { error: { kind: 'ServerIsBusy', reason: /no majority/ } })
+  stores.cut.clear()
+  stores.mustHave(t, { a: undefined, z: undefined })
+})
+
+await t.test('an entry that follows a split in the log has no effect', async t => {
+  const stores = new Importing()
+  const prepared = stores.prepare(rowsOf('v', 'a', 'z'))
+  stores.keeps = ({ message }) => message.type === MessageType.AppendResponse
+  stores.on(1).store!.splitRegion(stores.context(stores.region()), [utf8('m')], () => {})
+  stores.world.runFor(50)
+  stores.world.at(stores.world.nowMs + 20, () => { stores.keeps = undefined })
+  t.match(stores.propose(prepared), { error: { kind: 'EpochNotMatch' } })
+  stores.mustHave(t, { a: undefined, z: undefined })
+})
+
+for (const point of ['ingest.before-flush', 'ingest.flushed', 'ingest.ingested', 'store.after-apply']) {
+  await t.test(`a crash at ${point} keeps the order of the writes around an ingest and a split`, async t => {
+    const stores = new Importing()
+    stores.mustPut('a', 'before')
+    const prepared = stores.prepare(rowsOf('file', 'a', 'b'))
+    const victim = stores.on(3)
+    let [isIngested, crashes] = [false, 0]
+    stores.world.onFailpoint = (node, name) => {
+      if (node !== 'store-3') return
+      isIngested ||= name === 'ingest.ingested'
+      if (name !== point || (!name.startsWith('ingest') && !isIngested) || crashes++ > 0) return
+      stores.world.at(stores.world.nowMs, () => { stores.kill(victim) })
+    }
+    t.match(stores.propose(prepared), { ok: true })
+    stores.mustPut('b', 'after')
+    stores.splitOff('b')
+    stores.must('the crash', () => victim.store === undefined)
+    stores.start(victim)
+    stores.mustHave(t, { a: 'file', b: 'after' })
+    t.equal(stores.snapshots, 0, 'the file was kept')
+  })
+}
+
+await t.test('a replica that was down fetches the file, or gets a snapshot once the others have removed it', async t => {
+  for (const downMs of [1_000, 15_000]) {
+    const stores = new Importing()
+    stores.kill(stores.on(3))
+    t.match(stores.ingest(rowsOf('file', 'a', 'b')), { ok: true })
+    stores.mustPut('b', 'after')
+    stores.world.runFor(downMs)
+    stores.start(stores.on(3))
+    stores.mustHave(t, { a: 'file', b: 'after' })
+    t.equal(stores.snapshots > 0, downMs > 5_000)
+    stores.mustPut('c', 'later')
+    stores.mustHave(t, { c: 'later' })
+  }
+})
+
+await t.test('a replica without the file keeps the region available while it is needed for the quorum', async t => {
+  const stores = new Importing()
+  stores.kill(stores.on(3))
+  stores.ingest(rowsOf('file', 'a'))
+  stores.world.runFor(15_000)
+  stores.kill(stores.on(2))
+  stores.start(stores.on(3))
+  stores.world.runFor(5_000)
+  for (const key of ['b', 'c', 'd']) {
+    stores.mustPut(key, 'v')
+    stores.world.runFor(700)
+  }
+  stores.start(stores.on(2))
+  stores.mustHave(t, { a: 'file', d: 'v' })
+})
+
+await t.test('a merge source that lacks a file is replaced by a snapshot of the target', async t => {
+  const stores = new Importing({ ingestIdleMs: 1_000 })
+  const source = stores.splitOff('m')
+  stores.lead(source, 1)
+  const prepared = stores.prepare(rowsOf('file', 'a'), source)
+  const { ingestFiles } = stores.on(3).engine!
+  for (const file of ingestFiles.list()) ingestFiles.remove(file)
+  stores.on(3).isStalled = true
+  t.match(stores.propose(prepared), { ok: true })
+  stores.merge(source, 1)
+  stores.release(stores.on(3))
+  stores.mustPut('b', 'after')
+  stores.mustHave(t, { a: 'file', b: 'after' })
+})
+
+await t.test('a snapshot that a crash interrupts is requested again', async t => {
+  const stores = new Importing()
+  stores.kill(stores.on(3))
+  stores.ingest(rowsOf('file', 'a'))
+  stores.world.runFor(15_000)
+  stores.world.onFailpoint = (_node, name) => {
+    if (name !== 'store.snapshot-vacant') return
+    stores.world.onFailpoint = undefined
+    stores.world.at(stores.world.nowMs, () => { stores.kill(stores.on(3)) })
+  }
+  stores.start(stores.on(3))
+  stores.must('the crash', () => stores.on(3).store === undefined)
+  stores.start(stores.on(3))
+  stores.mustHave(t, { a: 'file' })
+})
+
+await t.test('staging is bounded in size and rate, and orphans are removed', async t => {
+  const stores = new Importing({ stagedBytesMax: 150_000, ingestBytesPerSecond: 100_000 })
+  const large = rowsOf('x'.repeat(100_000), 'a')
+  const timed = (): number => {
+    const sinceMs = stores.world.nowMs
+    t.match(stores.stage(large), { ok: true })
+    return stores.world.nowMs - sinceMs
+  }
+  t.ok(Math.abs(timed() - 900) < 100)
+  t.match(stores.stage(large), { error: { reason: /at most 150000.*import.max-staged-size/ } })
+  stores.mustHave(t, { a: undefined })
+  for (let ms = 0; ms < 3_000; ms += 2) stores.world.at(stores.world.nowMs + ms, () => { stores.get(stores.on(1), 'a') })
+  stores.world.runFor(2_500)
+  t.ok(timed() > 7_000, 'it gives way to reads')
+  stores.availableBytes = 1_000
+  stores.world.runFor(1_500)
+  t.match(stores.stage(rowsOf('v', 'a')), { error: { kind: 'DiskFull' } })
+})
+
+await t.test('a version under a delete below the GC safe point is refused', async t => {
+  const stores = new Importing()
+  const version = (key: string, at: bigint, type: WriteType): Uint8Array => new BatchWriter()
+    .put(Cf.Write, versionKey(utf8(key), ts(at)), encodeWrite(newWrite(type, ts(at), undefined, unknownChange, 0n))).finish()
+  t.match(stores.ingest(version('a', 20n, WriteType.Delete)), { ok: true })
+  stores.on(1).store!.onSafePoint(ts(30n))
+  t.match(stores.ingest(version('a', 10n, WriteType.Put)), { error: { reason: /was deleted at 20, below the GC safe point 30/ } })
+  t.match(stores.ingest(version('a', 25n, WriteType.Put)), { ok: true })
+  t.match(stores.ingest(version('b', 10n, WriteType.Put)), { ok: true })
+})
+
+await t.test('until every node has the feature, the rows go through the log', async t => {
+  const stores = new Importing()
+  stores.features = ownFeatures & ~features.sstIngest
+  for (const store of [1, 2, 3]) stores.restart(store)
+  stores.elect()
+  stores.world.runFor(100)
+  t.match(stores.ingest(rowsOf('file', 'a', 'b')), { ok: true })
+  stores.mustHave(t, { a: 'file', b: 'file' })
+  t.same([1, 2, 3].map(store => stores.metric(store, 'ingests_total')), [0, 0, 0])
+})
