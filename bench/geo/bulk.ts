@@ -58,6 +58,8 @@ export async function besideBulk(trial: Trial): Promise<Outcome> {
   const [key, value] = ['z/bulk', randomBytes(valueBytes)]
   const [bulkClient, client] = [await trial.client('a', { timeoutMs }), await trial.client('a')]
   for (const [one, other] of [['a', 'b'], ['a', 'c'], ['b', 'c']] as const) network.shape(one, other, shape)
+  // Stores take the lowest of their last pings as a path's round-trip time, and until then mistake the new delay for a queue.
+  await trial.pause(10_000)
   let writes = 0
   const write = (): Promise<void> => client.raw.put('small', String(++writes))
   const usualMs = median(await sample(write))
@@ -68,16 +70,16 @@ export async function besideBulk(trial: Trial): Promise<Outcome> {
   const termsBefore = await terms()
   const latencies: number[] = []
   let isOver = false
-  await Promise.all([
-    bulkClient.raw.put(key, value).then(() => trial.caughtUp(timeoutMs)).finally(() => { isOver = true }),
+  const [tookMs] = await Promise.all([
+    timed(() => bulkClient.raw.put(key, value).then(() => trial.caughtUp(timeoutMs))).finally(() => { isOver = true }),
     (async (): Promise<void> => { while (!isOver) latencies.push(await timed(write)) })(),
   ])
   const [elections, slowestMs] = [await terms() - termsBefore, Math.max(...latencies)]
   expectValue(key, await client.raw.get(key), value)
   expectValue('small', await client.raw.get('small'), String(writes))
   return {
-    measured: `${counted(elections, 'election')}; other writes take ${median(latencies).toFixed(0)} ms, the slowest of `
-      + `${latencies.length} ${slowestMs.toFixed(0)} ms; ${usualMs.toFixed(0)} ms before`,
+    measured: `replicated in ${secondsText(tookMs)}; ${counted(elections, 'election')}; other writes take `
+      + `${median(latencies).toFixed(0)} ms, at worst ${slowestMs.toFixed(0)}, and ${usualMs.toFixed(0)} before`,
     isMet: elections === 0 && slowestMs <= usualMs + shape.rttMs,
   }
 }
