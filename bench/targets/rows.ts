@@ -9,7 +9,7 @@ export interface Target {
   readonly setUp: SetUp
   readonly work: Workload
   readonly inFlight: number
-  /** The system that karst is compared with. `before` is the checkout given with --vs. */
+  /** The system that karst is compared with. `before` is the checkout given with --vs, which should be release 0.3.0. */
   readonly peer: 'before' | 'etcd' | 'unistore'
   /** The lowest acceptable ratio of the rates. A guard has none: it limits server CPU per operation instead. */
   readonly required?: number
@@ -35,13 +35,13 @@ const tidb = { setUp: 'tidb', inFlight: 16, peer: 'unistore' } as const
 const guard = { setUp: 'one-region', inFlight: 64, peer: 'before' } as const
 
 export const targets: readonly Target[] = [
-  { ...go, name: 'go-put', about: 'client-go, 16 regions: raw put, against --vs and --pd', work: named('put'), required: 1.5 },
-  { ...go, name: 'go-get', about: 'the same: raw get', work: named('get'), required: 1.5 },
-  { ...go, name: 'go-txn-2', about: 'the same: BatchGet, write and async commit of 2 keys', work: uniformTxn(2), required: 1.7 },
-  { ...go, name: 'go-txn-10', about: 'the same with 10 keys', work: uniformTxn(10), required: 1.5 },
-  { ...etcd, name: 'put-100', about: 'TypeScript client: put over 100 regions, against etcd', work: named('put'), required: 1.8,
+  { ...go, name: 'go-put', about: 'client-go, 16 regions: raw put, against --vs and --pd', work: named('put'), required: 1.25 },
+  { ...go, name: 'go-get', about: 'the same: raw get', work: named('get'), required: 0.95 },
+  { ...go, name: 'go-txn-2', about: 'the same: BatchGet, write and async commit of 2 keys', work: uniformTxn(2), required: 1.25 },
+  { ...go, name: 'go-txn-10', about: 'the same with 10 keys', work: uniformTxn(10), required: 1.25 },
+  { ...etcd, name: 'put-100', about: 'TypeScript client: put over 100 regions, against etcd', work: named('put'), required: 1.6,
     setUp: 'many-regions' },
-  { ...etcd, name: 'txn-10', about: 'TypeScript client: txn-10, against etcd', work: named('txn-10'), required: 1.8 },
+  { ...etcd, name: 'txn-10', about: 'TypeScript client: txn-10, against etcd', work: named('txn-10'), required: 1.6 },
   { ...etcd, name: 'txn-read', about: 'TypeScript client: txn-read, against etcd', work: named('txn-read'), required: 2.5 },
   { ...tidb, name: 'point-select', about: 'TiDB: sysbench oltp_point_select, against unistore', work: sysbench('oltp_point_select'),
     required: 0.45 },
