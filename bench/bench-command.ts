@@ -131,6 +131,7 @@ export function register(program: Command): void {
     .option('--seed <n>', 'random seed for keys and values', parse.seed, 1)
     .option('--client <list>', 'typescript, native, 1 or n (connections); default: all of these. go: client-go over gRPC', parse.client, [])
     .option('--regions <n>', 'split the raw keys into this many regions', parse.regions, 1)
+    .option('--random-order', 'scale: load the keys in random order, with values of 1 KiB by default')
     .option('--store-cpu <share>', 'hot-spot, scale-out: limit each store to this fraction of a core', parse.storeCpu)
     .addOption(new Option('--cap-with <method>', 'scale-out: how to limit the stores; default: cgroup if it is writable, else signals')
       .choices(['cgroup', 'signals', 'none']))

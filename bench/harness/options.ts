@@ -21,6 +21,7 @@ export interface BenchOptions {
   readonly theta: number
   readonly seed: number
   readonly regions: number
+  readonly randomOrder?: true
   /** Share of a core. */
   readonly storeCpu?: number
   readonly client: readonly string[]

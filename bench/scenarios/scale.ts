@@ -1,6 +1,6 @@
 /** `karst bench scale`: far more data than cache and open files, through the life of a cluster. */
 import { spawnSync } from 'node:child_process'
-import { mkdirSync, statfsSync } from 'node:fs'
+import { mkdirSync, readFileSync, statfsSync } from 'node:fs'
 import { BenchError } from '../harness/figures.js'
 import type { BenchOptions } from '../harness/options.js'
 import { inParallel, pause } from '../harness/processes.js'
@@ -14,7 +14,7 @@ import { Dice } from '../workloads/zipf.js'
 import { untilBalanced } from './scheduling.js'
 
 const totalBytesDefault = 10 * 2 ** 30
-const valueBytesDefault = 4 << 10
+const valueBytesDefault = { ascending: 4 << 10, random: 1 << 10 }
 const openFilesMax = 1_024
 /** 10 GiB in regions of the default size. Less data gets smaller regions, so that there are as many to balance. */
 const regions = 40
@@ -28,7 +28,7 @@ const mib = (bytes: number): string => (bytes / 2 ** 20).toFixed(0)
 const secondsSince = (startMs: number): string => ((performance.now() - startMs) / 1_000).toFixed(1)
 
 export async function runScale(given: BenchOptions, context: RunContext): Promise<void> {
-  const valueBytes = context.isGiven('valueBytes') ? given.valueBytes : valueBytesDefault
+  const valueBytes = context.isGiven('valueBytes') ? given.valueBytes : valueBytesDefault[given.randomOrder ? 'random' : 'ascending']
   const records = context.isGiven('records') ? given.records : Math.ceil(totalBytesDefault / valueBytes)
   const options = { ...given, records, valueBytes, seconds: context.isGiven('seconds') ? given.seconds : 20 }
   checkDisk(options.dir, records * valueBytes * diskFactor)
@@ -98,12 +98,27 @@ async function story(cluster: MovingCluster): Promise<string[]> {
 }
 
 async function load(cluster: MovingCluster): Promise<string> {
-  const { records, valueBytes } = cluster.options
-  const startMs = performance.now()
-  const slowestMs = await cluster.fill(0, batchesInFlight)
+  const { options: { records, valueBytes, randomOrder }, processes } = cluster
+  const stores = processes.stores.slice(0, 3)
+  const diskWrites = (): number => stores.reduce((sum, { child }) => sum + bytesWrittenBy(child!.pid!), 0)
+  const [startMs, writtenBefore, bytes] = [performance.now(), diskWrites(), records * valueBytes]
+  const { slowestMs, tenthsMs } = await cluster.fill(0, batchesInFlight, randomOrder ? shuffled(records) : undefined)
   const perSecond = records * 1_000 / (performance.now() - startMs)
-  return `${mib(records * valueBytes)} MiB in values of ${valueBytes} bytes, ${(perSecond * valueBytes / 2 ** 20).toFixed(1)} MiB/s, ${
-    perSecond.toFixed(0)} rows/s; the slowest batch took ${slowestMs.toFixed(0)} ms`
+  const tenths = tenthsMs.map((ms, at) => (bytes / 10 / 2 ** 20 * 1_000 / Math.max(1, ms - (tenthsMs[at - 1] ?? 0))).toFixed(1))
+  return `${mib(bytes)} MiB in values of ${valueBytes} bytes, in ${randomOrder ? 'random' : 'ascending'} order, ${
+    (perSecond * valueBytes / 2 ** 20).toFixed(1)} MiB/s, ${perSecond.toFixed(0)} rows/s; the slowest batch took ${slowestMs.toFixed(0)} ms\n`
+    + `MiB/s by tenth: ${tenths.join(', ')}\n`
+    + `write amplification: ${((diskWrites() - writtenBefore) / stores.length / bytes).toFixed(1)} for each replica, with the Raft log`
+}
+
+const bytesWrittenBy = (pid: number): number => Number(/^write_bytes: (\d+)/m.exec(readFileSync(`/proc/${pid}/io`, 'utf8'))![1])
+
+/** A permutation that needs no memory. A stride of the golden ratio spreads any run of positions over all records. */
+function shuffled(records: number): (position: number) => number {
+  const divisor = (left: number, right: number): number => right === 0 ? left : divisor(right, left % right)
+  let stride = Math.ceil(records * 0.618_034)
+  while (divisor(stride, records) !== 1) stride++
+  return position => Number(BigInt(position) * BigInt(stride) % BigInt(records))
 }
 
 /** Ends when keys all over the data have been read and written again. */

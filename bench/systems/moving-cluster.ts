@@ -75,19 +75,27 @@ export class MovingCluster {
     return this.#noise.subarray(from, from + this.options.valueBytes)
   }
 
-  /** Writes all records from this one on, in ascending order. @returns the latency of the slowest batch, in ms */
-  async fill(from: number, inFlight = 1): Promise<number> {
+  /**
+   * Writes all records from this one on.
+   * @param order  the record to write at each position; default: ascending
+   * @returns the latency of the slowest batch, and when each tenth of the records was written, in ms
+   */
+  async fill(from: number, inFlight = 1, order = (position: number): number => position): Promise<{ slowestMs: number; tenthsMs: number[] }> {
     const { records, valueBytes } = this.options
     const batch = Math.min(1_000, Math.ceil(fillBatchBytes / valueBytes))
-    let slowestMs = 0
+    const [fromMs, tenthsMs] = [performance.now(), [] as number[]]
+    let [slowestMs, written] = [0, 0]
     await inParallel(Math.ceil((records - from) / batch), inFlight, async index => {
       if (this.context.signal.aborted) return
       const [first, startMs] = [from + index * batch, performance.now()]
-      const pairs = Array.from({ length: Math.min(batch, records - first) }, (_, at) => ({ key: keyOf(first + at), value: this.#valueOf(first + at) }))
+      const pairs = Array.from({ length: Math.min(batch, records - first) }, (_, at) => order(first + at))
+        .map(record => ({ key: keyOf(record), value: this.#valueOf(record) }))
       await this.connection.client.raw.batchPut(pairs, { timeoutMs: 60_000, retryUndetermined: true })
       slowestMs = Math.max(slowestMs, performance.now() - startMs)
+      written += pairs.length
+      while (10 * written >= (tenthsMs.length + 1) * (records - from)) tenthsMs.push(performance.now() - fromMs)
     })
-    return slowestMs
+    return { slowestMs, tenthsMs }
   }
 
   /** Reads all data, and compares each row with what was written. @returns that in words @throws BenchError */
