@@ -1,5 +1,7 @@
 /** The node as PD's unit of failure and capacity; in the model. */
 import t from 'tap'
+import { ModelBoard } from '../../../bench/dashboard/model-board.js'
+import { screenOf } from '../../../src/cli/top/top-screen.js'
 import { peerId, storeId } from '../../../src/common/ids.js'
 import { defaultHostLabel, diskLabel, groupByNode, nodeLabel } from '../../../src/common/nodes.js'
 import type { PeerRef, PeerRole } from '../../../src/common/region.js'
@@ -357,6 +359,21 @@ t.test('a node is safe to stop if every region keeps its quorum on the nodes tha
   two.run(22_000)
   t.match(two.explain('node-stop', 'a').obstacles, [/too few of their voters are on other nodes/])
   t.same(two.explain('node-stop', 'b').obstacles, [])
+})
+
+t.test('the status of a node sums its stores, and karst top groups them', async t => {
+  const model = new NodeModel([2, 1, 1])
+  model.fillApart(6)
+  for (const { storeId: id } of model.a) model.steer('add', `evict-leader-${id}`)
+  model.until('its leaders are gone', () => ledBy(model.a) === 0, 30_000)
+  const board = new ModelBoard(model)
+  await board.run(2)
+  const overview = await board.ask('overview')
+  t.match(overview.nodes, [
+    { name: 'a', state: 'maintenance', liveness: 'up', storeIds: [1, 2], leaders: 0, regions: 6, capacityBytes: 2 ** 51 },
+    { name: 'b', state: 'serving' }, { name: 'c' },
+  ])
+  t.match(screenOf(overview, { columns: 200, rows: 50 }).join('\n'), /^NODES.*\na +maintenance +2\/2 [^]*^STORES.*\na store 1 .*\na store 2 /m)
 })
 
 t.test('nodes of unequal size get leaders in proportion, and replicas as far as one voter a node allows', async t => {
