@@ -109,7 +109,7 @@ Examples:
   karst bench targets go-put --pd 10.0.0.1:2379  compare with a running cluster, such as TiKV, through client-go
   karst bench targets go-put --with-tls         the cost of TLS; --with-node PATH compares another Node.js release
   karst bench geo                               geo-replication, in about six minutes
-  karst bench scale-out                         throughput from 3 stores to 12, in about eight minutes
+  karst bench scale-out                         throughput from 3 stores to 12
   karst bench failover --vs etcd                kill the leader of each system five times`
 
 /** `karst bench` */

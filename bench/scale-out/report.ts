@@ -32,8 +32,12 @@ export interface Results {
   firstError?: string | undefined
 }
 
-/** A row counts only if the small cluster is limited by a store, and the machine limits neither cluster. */
-const validity = { busiestMin: 0.9, idleMin: 0.1 }
+/**
+ * A row counts only if the small cluster is limited by a store, and the machine limits neither cluster. More than `perStoreMax` times the
+ * rate for each store of the large cluster means that something disturbed the small one.
+ */
+const validity = { busiestMin: 0.9, idleMin: 0.1, perStoreMax: 1.1 }
+const ratioMaxOf = ([small, large]: RowResult['sizes']): number => validity.perStoreMax * large.stores / small.stores
 const idleMax = { mib: 80, cpuPercent: 0.3 }
 const timestampsPerTxn = 2
 
@@ -56,6 +60,7 @@ export interface Verdict {
 export function verdictOf({ row: { name, required }, sizes: [small, large] }: RowResult): Verdict {
   const ratio = median(large.windows.map((window, round) => window.perSecond / small.windows[round]!.perSecond))
   const isValid = busiestOf(small) >= validity.busiestMin && Math.min(idleOf(small), idleOf(large)) >= validity.idleMin
+    && ratio <= ratioMaxOf([small, large])
   return { name, ratio, required, isValid, isMet: isValid && ratio >= required }
 }
 
@@ -78,7 +83,8 @@ function notesOf(results: Results): readonly string[] {
   const unit = cap === undefined ? 'of a core on its event loop' : 'of its cap'
   const notes = rows.map(result => {
     const [{ ratio, required, isValid, isMet }, [small, large]] = [verdictOf(result), result.sizes]
-    return `${result.row.about}: ${ratio.toFixed(2)} times, required ${required.toFixed(1)}: ${isValid ? isMet ? 'met' : 'MISSED' : 'INVALID'}. `
+    return `${result.row.about}: ${ratio.toFixed(2)} times (required: ${required.toFixed(1)}; plausible: up to `
+      + `${ratioMaxOf(result.sizes).toFixed(1)}): ${isValid ? isMet ? 'met' : 'MISSED' : 'INVALID'}. `
       + `The small cluster's busiest store used ${percent(busiestOf(small))} ${unit} (at least ${percent(validity.busiestMin)}), and the `
       + `machine was ${percent(Math.min(idleOf(small), idleOf(large)))} idle (at least ${percent(validity.idleMin)}).`
   })

@@ -25,6 +25,8 @@ const coldCapFactor = 4
 const coldSecondsMax = 40
 /** PD needs `seconds` to measure the stores and start to improve a placement. */
 const rest = { seconds: 14, secondsMax: 40 }
+/** Work that takes 80 ms on a whole core, such as a full garbage collection, stalls a capped store for the default election timeout. */
+const patientElections = 'raftstore.raft-election-timeout-ticks=50'
 const rampSeconds = 1
 
 export type ScaleOutOptions = BenchOptions & { readonly capWith?: 'cgroup' | 'signals' | 'none' }
@@ -109,7 +111,8 @@ class ScaleOut {
     const { dir, set = [], keyspace, seed, valueBytes } = this.#options
     return this.#step(`starting ${3 * stores} stores`, async () => {
       const cluster = await NodeCluster.start({
-        folder: join(resolve(dir), `karst-${process.pid}-${stores}`), storesPerNode: stores, settings: set, keyspace, seed, valueBytes,
+        folder: join(resolve(dir), `karst-${process.pid}-${stores}`), storesPerNode: stores, keyspace, seed, valueBytes,
+        settings: [...this.#caps === undefined ? [] : [patientElections], ...set],
         clients: Math.ceil(3 * stores * (this.results.cap?.share ?? 1)),
       })
       this.#clusters.push(cluster)
@@ -141,13 +144,14 @@ class ScaleOut {
   }
 
   /**
-   * Continues the load without caps, because most stores of the large cluster have only just begun to run it. They then compete for the
-   * cores, which PD would take for differences in load, so it is paused meanwhile.
+   * Continues the load without caps, so that the stores finish compiling. They then compete for the cores, which PD would take for
+   * differences in load, so it is paused meanwhile. The time is in proportion to the number of stores.
    */
   async #warmUp(cluster: NodeCluster, row: Row): Promise<void> {
     await this.#schedule(cluster, 'pause')
     this.#caps?.set(cluster.storePids, undefined)
-    await this.#sleep(this.#context.isGiven('warmUp') ? this.#options.warmUp : row.warmUpSeconds)
+    const seconds = this.#context.isGiven('warmUp') ? this.#options.warmUp : row.warmUpSeconds
+    await this.#sleep(seconds * cluster.stores.length / (3 * storesPerNode.large))
     this.#cap(cluster.storePids)
     await this.#schedule(cluster, 'resume')
   }
@@ -162,7 +166,7 @@ class ScaleOut {
     const { rounds, seconds } = this.#options
     const both = <T>(work: (cluster: NodeCluster) => Promise<T>): Promise<[T, T]> => Promise.all([work(small), work(large)])
     const spread = await this.#step(`${row.about}: PD spreads the load`, () => both(one => this.#spread(one, this.#job(one, row))))
-    await this.#step(`${row.about}: warming up`, () => this.#warmUp(large, row))
+    await this.#step(`${row.about}: warming up`, () => this.#warmUp(large, row).then(() => this.#warmUp(small, row)))
     await this.#step(`${row.about}: PD settles`, () => both(cluster => awaitRest(cluster, rest.seconds, rest.secondsMax, signal)))
     await both(cluster => this.#schedule(cluster, 'pause').then(() => awaitRest(cluster, 1, rest.secondsMax, signal)))
     const sizes = await both(async (cluster): Promise<SizeResult> => ({
