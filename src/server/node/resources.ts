@@ -39,6 +39,7 @@ export function shareOf({ cores, memoryBytes, openFiles }: Resources, count: num
 
 const upTo = (part: number) => (initial: number, { memoryBytes }: Resources): number => Math.min(initial, memoryBytes * part)
 const same = (initial: number): number => initial
+const equalPart = (initial: number, _share: Resources, count: number): number => initial / count
 
 /** The keys whose configured value is a total for the node. Each function gives a store's value when the key is not set, or is 0. */
 const defaults: Readonly<Record<string, (initial: number, share: Resources, count: number) => number>> = {
@@ -48,7 +49,8 @@ const defaults: Readonly<Record<string, (initial: number, share: Resources, coun
   'raft-engine.cache-size': upTo(1 / 8),
   'coprocessor.workers': (_initial, share) => Math.min(workersMax, Math.ceil(share.cores)),
   'rocksdb.max-background-jobs': same,
-  'server.snap-io-max-bytes-per-sec': (initial, _share, count) => initial / count,
+  'server.snap-io-max-bytes-per-sec': equalPart,
+  'backup.max-bytes-per-sec': equalPart,
   'server.concurrent-send-snap-limit': same,
   'server.request-memory': same,
   'server.waiting-request-memory': same,
