@@ -40,6 +40,8 @@ export interface StorePageSource {
 /** PD counts as unreachable after this many heartbeat intervals without a response. */
 const heartbeatsMissedMax = 4
 const cacheKey = 'storage.block-cache.capacity'
+/** BR sends a store 8 downloads at a time for each thread. Without this key it sends none, and waits forever. */
+const importThreads = { 'import.num-threads': 8 }
 const regionsShownMax = 1_000
 
 export function storePages(source: StorePageSource, metrics: NodeMetrics, standardView = (): KeyView => '1'): StatusPages {
@@ -55,7 +57,8 @@ export function storePages(source: StorePageSource, metrics: NodeMetrics, standa
       const view = standardView()
       // TiDB parses neither an automatic size nor the unit B.
       const cache = source.config && { [cacheKey]: `${Math.round(cacheBytesOf(source.config.values.number(cacheKey)) / 2 ** 20)}MiB` }
-      const page = withSections({ ...flat, ...cache, 'storage.api-version': view === '2' ? 2 : 1, 'storage.enable-ttl': view !== '1' })
+      const api = { 'storage.api-version': view === '2' ? 2 : 1, 'storage.enable-ttl': view !== '1' }
+      const page = withSections({ ...flat, ...cache, ...api, ...importThreads })
       return isTidb ? page : { ...page, ...flat }
     },
     page: request => request.method === 'GET' ? storePage(source, request.path, request.query)
