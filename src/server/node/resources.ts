@@ -51,6 +51,8 @@ const defaults: Readonly<Record<string, (initial: number, share: Resources, coun
   'rocksdb.max-background-jobs': same,
   'server.snap-io-max-bytes-per-sec': equalPart,
   'backup.max-bytes-per-sec': equalPart,
+  'import.max-bytes-per-sec': equalPart,
+  'import.max-staged-size': same,
   'server.concurrent-send-snap-limit': same,
   'server.request-memory': same,
   'server.waiting-request-memory': same,

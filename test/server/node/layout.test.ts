@@ -112,6 +112,7 @@ t.test('configured sizes are divided, and defaults follow a store\'s share', asy
   t.has(dividedValues(valuesOf({}), machine, 8), {
     'storage.block-cache.capacity': Math.round(0.4 * gib), 'coprocessor.workers': 2, 'raftstore.capacity': 0,
     'server.snap-io-max-bytes-per-sec': 12.5 * mib, 'rocksdb.write-buffer-size': 32 * mib, 'backup.max-bytes-per-sec': 16 * mib,
+    'import.max-bytes-per-sec': 64 * mib,
   })
   t.same([65_536, 4_096, 512].map(openFiles => shareOf({ ...machine, openFiles }, 8).openFiles), [8_192, 1_024, 512])
   for (const keys of [{ 'node.stores': 65 }, { 'storage.data-dir': '' }, { 'server.node-id': 'a' }, { 'server.grpc-addr': 'h:20160' }]) {
