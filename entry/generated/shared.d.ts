@@ -423,12 +423,16 @@ declare class RequestTrace {
     readonly spentMs: number[];
     /** When the current stage began, in monotonic time. Initialized as a number so that V8 updates it in place. */
     sinceMs: number;
+    /** See `skipTo`. */
+    skippedMs: number;
     constructor(clock: Clock, arrivedAtMs: number);
     get stage(): Stage;
     /** @param nowMs  the current time, if the caller has just read the clock */
     enter(stage: Stage, nowMs?: number): void;
     /** Changes the stage without reading the clock. The time since the current stage began counts towards the new one. */
     continueAs(stage: Stage): void;
+    /** Enters a stage after a deliberate delay, which counts towards no stage and not as the request's latency. */
+    skipTo(stage: Stage, nowMs: number): void;
     addBlocks(count?: number): void;
     end(nowMs: number): void;
     /** Call it after `end`. */
@@ -865,6 +869,11 @@ interface RaftEnvelope {
     readonly endKey: Uint8Array;
     /** The receiver's peer was removed (its id is not in the configuration of `epoch`): it may destroy itself. */
     readonly isTombstone: boolean;
+    /**
+     * An append whose previous entry has the current term, or an acknowledgement, between peers that have exchanged messages before. It may
+     * arrive without the epoch, the range and the peers' roles (steady-frame.ts), so it neither creates nor destroys a peer.
+     */
+    readonly isSteady?: boolean;
 }
 interface Done {
     readonly kind?: undefined;
@@ -1060,8 +1069,93 @@ interface ScheduleResponses {
     };
 }
 
+/** Staged files, and their ingestion into a region. schemas/ingest.fbs describes the fields. */
+interface IngestRequests {
+    StageRows: {
+        readonly context: RequestContext;
+        readonly fileId: Uint8Array;
+        readonly sequence: number;
+        readonly commitTs: Ts;
+        readonly rows: PackedRows;
+        readonly isDelete: Uint8Array;
+        readonly isLast: boolean;
+    };
+    IngestFiles: {
+        readonly context: RequestContext;
+        readonly fileIds: readonly Uint8Array[];
+    };
+    PrepareIngest: {
+        readonly regionId: RegionId;
+        readonly version: number;
+        readonly afterIndex: LogIndex;
+        readonly files: readonly Uint8Array[];
+        readonly safePoint: Ts;
+    };
+    ReadStagedFile: {
+        readonly file: Uint8Array;
+        readonly position: Uint8Array;
+    };
+    RequestSnapshot: {
+        readonly regionId: RegionId;
+        readonly peerId: PeerId;
+        readonly lastIndex: LogIndex;
+        readonly isPaused: boolean;
+    };
+}
+interface IngestResponses {
+    StageRows: {
+        readonly kind?: undefined;
+    };
+    IngestFiles: {
+        readonly kind?: undefined;
+    };
+    PrepareIngest: {
+        readonly kind?: undefined;
+    };
+    ReadStagedFile: {
+        readonly records: Uint8Array;
+        readonly next: Uint8Array | undefined;
+    };
+    RequestSnapshot: {
+        readonly kind?: undefined;
+    };
+}
+
+interface ExportTarget {
+    /** Used without `s3`. */
+    readonly directory: string;
+    readonly s3: Readonly<Record<S3Field, string>> | undefined;
+    /** The data files go there, named after their SHA-256. This path and the next are relative to the location. */
+    readonly folder: string;
+    /** A store writes nothing unless the file of this name plus `.token` holds `token`. */
+    readonly tokenPath: string;
+    readonly token: string;
+}
+type S3Field = 'bucket' | 'prefix' | 'endpoint' | 'region' | 'accessKey' | 'secretAccessKey' | 'sessionToken';
+interface ExportRange {
+    readonly context: RequestContext;
+    readonly isRaw: boolean;
+    /** Clipped to the region. */
+    readonly start: Uint8Array;
+    readonly end: Uint8Array;
+    readonly ts: Ts;
+    /** Only changes after this timestamp are exported. 0: all rows are. */
+    readonly sinceTs: Ts;
+    readonly resolvedLocks: readonly Ts[];
+    /** The files end when their rows have this size. */
+    readonly fileBytes: number;
+}
+interface ExportedFile {
+    /** `default`, `write` or `deletes`. */
+    readonly part: string;
+    readonly sha256: Uint8Array;
+    readonly storedBytes: number;
+    readonly rows: number;
+    readonly rowBytes: number;
+    readonly firstKey: Uint8Array;
+}
 /** Bulk reads and writes for index builds, backup and restore. Rows have wire keys, and ranges have engine keys. */
-interface BulkRequests {
+interface BulkRequests extends IngestRequests {
     /** Writes committed versions without a transaction. Without keys it only checks that the store leads the region. */
     KvIngest: {
         readonly context: RequestContext;
@@ -1082,6 +1176,11 @@ interface BulkRequests {
         readonly start: Uint8Array;
         readonly end: Uint8Array;
     };
+    /** Writes the next SST files of a range. Without a range it checks the target, and without that only whether the store can export. */
+    Export: {
+        readonly target: ExportTarget | undefined;
+        readonly range: ExportRange | undefined;
+    };
     /** A page of the keys of PD's etcd store that a backup keeps. The last page is empty. */
     PdExport: {
         readonly after: Uint8Array;
@@ -1092,7 +1191,7 @@ interface BulkRequests {
         readonly rows: PackedRows;
     };
 }
-interface BulkResponses {
+interface BulkResponses extends IngestResponses {
     KvIngest: {
         readonly errors: readonly KeyError[];
     };
@@ -1103,6 +1202,18 @@ interface BulkResponses {
     RawExport: {
         readonly rows: PackedRows;
         readonly resume: Uint8Array | undefined;
+    };
+    Export: {
+        readonly errors: readonly KeyError[];
+        readonly files: readonly ExportedFile[];
+        /** Of the transactional keys that exist at `ts` and at `sinceTs`. */
+        readonly digests: readonly {
+            readonly keys: number;
+            readonly sum: number;
+        }[];
+        readonly resume: Uint8Array | undefined;
+        /** Why the store cannot use the target. Empty: it can. */
+        readonly failure: string;
     };
     PdExport: {
         readonly rows: PackedRows;

@@ -142,7 +142,7 @@ napi_value ExportOpen(napi_env env, napi_callback_info info) {
   FileSpec spec;
   const Span timestamps = args.Bytes(4);
   if (args.U64(0) > static_cast<uint64_t>(Layout::kRawV1AsV2) || args.U64(1) >= compressions.size() ||
-      timestamps.size != spec.timestamps.size() || args.U64(6) == 0) {
+      timestamps.data == nullptr || timestamps.size != spec.timestamps.size() || args.U64(6) == 0) {
     return Throw(env, Failure::Of(Code::invalid, "the arguments of exportOpen are malformed"));
   }
   spec.layout = static_cast<Layout>(args.U64(0));

@@ -23,7 +23,7 @@ constexpr uint64_t kPartBytesMax = uint64_t{64} << 20;
 /** Fewer rows are written as a batch, because thousands of small tables would leave as many files. */
 constexpr uint64_t kSmallIngestBytes = uint64_t{128} << 10;
 
-int FamilyOf(RowKind kind) { return kind == kCommits ? kFamilyWrite : kFamilyDefault; }
+int FamilyOf(RowKind kind) { return static_cast<int>(kind == kCommits ? kFamilyWrite : kFamilyDefault); }
 
 std::array<char, kBatchHeaderBytes> HeaderOf(RowKind kind, const Slice& key, const Slice& value) {
   std::array<char, kBatchHeaderBytes> header{static_cast<char>(kind == kDeletes ? kDelete : kPut), static_cast<char>(FamilyOf(kind))};
