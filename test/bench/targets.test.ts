@@ -16,7 +16,7 @@ t.test('a ratio is the median of the rounds, against the fastest client of the p
   const met = outcomeOf(row('put-100'), [...runs('karst', [200, 380, 100]), ...etcd, ...runs('before', [1], { p99: 77 })])
   t.match(met, { ratio: { median: 1.9 }, isMet: true })
   t.ok(tablesOf([met], [])[0]!.rows[0]!.includes('77.0'), 'the p99 of the checkout is shown')
-  t.equal(outcomeOf(row('put-100'), [...runs('karst', [170, 340, 900]), ...etcd]).isMet, false)
+  t.equal(outcomeOf(row('put-100'), [...runs('karst', [150, 300, 900]), ...etcd]).isMet, false)
   t.equal(outcomeOf(row('put-100'), [...runs('karst', [900, 900, 900], { failed: 1 }), ...etcd]).isMet, false, 'failures do not count')
   t.equal(outcomeOf(row('go-put'), runs('karst', [1])).isMet, undefined, 'no verdict without a peer')
 })

@@ -109,9 +109,11 @@ for (const first of ['reader', 'writer', 'locker'] as const) {
       before.put(primary, 'old')
       before.put(secondary, 'old')
       await before.commit()
-      await happens(new Orphan(await wire.now(), name))
       const values = async (): Promise<string[]> =>
         (await client.snapshot().batchGet([secondary, primary], { timeoutMs: 30_000 })).map(found => fromUtf8(found!))
+      // The read also waits for the background commit, whose locks the orphan's raw requests would not resolve.
+      t.same(await values(), ['old', 'old'], name)
+      await happens(new Orphan(await wire.now(), name))
       if (first === 'reader') t.same(await values(), [value, value], name)
       const options = { pessimistic: first === 'locker', withinMs: 30_000, timeoutMs: 30_000 }
       await client.transact(async txn => {

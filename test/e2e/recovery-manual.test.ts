@@ -1,5 +1,5 @@
 /** Each row of the recovery table in docs/operations.md, with the commands that the page gives, ends in a healthy cluster that takes a write. */
-import { chownSync, lstatSync, readFileSync, readdirSync, writeFileSync } from 'node:fs'
+import { chownSync, lstatSync, readFileSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import type { Test } from 'tap'
@@ -9,8 +9,10 @@ import { openRocksEngine } from '../../src/engine/rocks-engine.js'
 import { storedValue } from '../../src/rawkv/codec.js'
 import { engineKeyOfText } from '../../src/verify/cluster-access.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
+import { karst } from '../cli/kit.js'
 import { read } from '../docs/markdown.js'
 import { isLong } from '../long.js'
+import { NodeCluster, untilGone } from './node-kit.js'
 import { PackagedCluster } from './packaged-cluster.js'
 
 const page = read('docs/operations.md')
@@ -144,6 +146,31 @@ t.test('three PD members', async t => {
     await cluster.start(...cluster.members)
     await cluster.mustRun(next())
   })
+})
+
+t.test('one disk of a node is lost', async t => {
+  tested.add(t.name)
+  const cluster = await NodeCluster.start(t)
+  const { client: { raw }, pd } = cluster.connection
+  const flags = ['--data-dir', 'a', '--data-dir', 'b', '--data-dir', 'c', '--addr', '127.0.0.1:0', '--stores', '3']
+  const ctl = (command: string) => karst([...command.split(' '), '--pd', cluster.pdAddress])
+  const untilHealthy = () => waitFor('a healthy cluster', patienceMs, async () => (await ctl('ctl status')).code === 0 || undefined, 500)
+  const node = await cluster.node(flags)
+  await raw.put('kept', 'value')
+  await untilHealthy()
+  node.signal('SIGKILL')
+  await untilGone(node.stores)
+  rmSync(cluster.path('c'), { recursive: true })
+
+  const lost = node.stores[2]!.storeId
+  for (const command of commandsOf(t.name)) t.match(await ctl(command.replace('ID', String(lost))), { code: 0 })
+  const { stores } = await cluster.node(flags)
+  t.same(stores.map(({ storeId }) => node.stores.some(old => old.storeId === storeId)), [true, true, false])
+  await waitFor('the lost store to be a tombstone', patienceMs,
+    async () => (await pd.getStores()).find(store => store.storeId === lost)?.state === 'tombstone' || undefined, 500)
+  await untilHealthy()
+  await raw.put('written', 'value')
+  t.equal(Buffer.from((await raw.get('kept'))!).toString(), 'value')
 })
 
 t.test('every row of the table has a test', async t => {

@@ -34,7 +34,7 @@ export function Topology() {
         {grouped(stores, store => store.labels.zone ?? '').map(([zone, inZone]) => <div class="zone" key={zone}>
           <h3>{zone === '' ? 'no zone' : `zone ${printable(zone)}`}</h3>
           {grouped(inZone, hostOf).map(([host, onHost]) => <div class="host">
-            <h4>{printable(host)} {nodes.has(onHost[0]!) && <Badge word={nodes.get(onHost[0]!)!.condition} />}</h4>
+            <h4>{printable(host)}{nodes.has(onHost[0]!) && <> <Badge word={nodes.get(onHost[0]!)!.condition} /></>}</h4>
             {onHost.map(store => <StoreCard key={store.storeId} store={store} />)}
           </div>)}
         </div>)}
