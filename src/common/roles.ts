@@ -47,8 +47,8 @@ const table: Readonly<Record<Role, Routes>> = {
     },
     http: {
       GET: `/ /status /live /ready /metrics /config /regions /region* /dashboard* ${underPd(`ping version status cluster* members* health
-        leader min-resolved-ts* gc* stores* store* labels* region* regions* stats* hotspot* trend operators* schedulers* scheduler-config*
-        explain* config*`)}`,
+        leader min-resolved-ts* gc* node* stores* store* labels* region* regions* stats* hotspot* trend operators* schedulers*
+        scheduler-config* explain* config*`)}`,
     },
   },
   'read-write': {
@@ -84,9 +84,9 @@ const table: Readonly<Record<Role, Routes>> = {
     },
     http: {
       POST: `/config /dashboard/api/playground
-        ${underPd('leader* members* stores* store* operators* schedulers* scheduler-config* config* admin*')}`,
+        ${underPd('leader* members* node* stores* store* operators* schedulers* scheduler-config* config* admin*')}`,
       PATCH: underPd('config*'),
-      DELETE: underPd('members* gc* store* operators* schedulers* scheduler-config* config* admin*'),
+      DELETE: underPd('members* gc* node* store* operators* schedulers* scheduler-config* config* admin*'),
     },
   },
 }

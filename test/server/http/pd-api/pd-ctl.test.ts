@@ -295,4 +295,25 @@ session('region label rules', 3, async (ctl, cluster) => {
   await ctl('(all)', 'GET config/region-label/rules', none)
 })
 
+session('nodes, each of which is one store here', 4, async (ctl, cluster, t) => {
+  const { leader: store } = await regionAt(cluster, 'a')
+  const node = `node/store-${store}`
+  await ctl('(all)', 'GET nodes', { count: 4, one_voter_per_node: false })
+  await shows(cluster, `GET ${node}`, /"is_safe_to_stop":true/)
+  await ctl('(one)', `GET ${node}`, { store_ids: [store], stores_up: 1 })
+  await ctl('(maintenance)', `POST ${node}/maintenance`)
+  await shows(cluster, `GET ${node}`, /"leader_count":0/)
+  await ctl('(its end)', `DELETE ${node}/maintenance`)
+  t.notMatch(await ctl('scheduler show', 'GET schedulers', Array), /evict-leader/)
+  await ctl('(remove)', `DELETE ${node}`)
+  await shows(cluster, 'GET nodes', /"count":3/)
+  t.notOk((await regionAt(cluster, 'a')).voters.includes(store))
+})
+
+session('timestamps', 3, async (ctl, cluster, t) => {
+  const ahead = await cluster.pd.tso(1) + (1_000n << 18n)
+  await ctl('(BR)', `POST admin/reset-ts {"tso":"${ahead}"}`)
+  t.ok(await cluster.pd.tso(1) > ahead)
+})
+
 t.test('every route was requested', async t => { t.same([...unasked].map(({ method, path }) => `${method} ${path}`), []) })
