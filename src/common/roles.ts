@@ -47,7 +47,7 @@ const table: Readonly<Record<Role, Routes>> = {
     },
     http: {
       GET: `/ /status /live /ready /metrics /config /regions /region* /dashboard* ${underPd(`ping version status cluster* members* health
-        leader min-resolved-ts* gc* node* stores* store* labels* region* regions* stats* hotspot* trend operators* schedulers*
+        leader min-resolved-ts* gc* nodes node* stores* store* labels* region* regions* stats* hotspot* trend operators* schedulers*
         scheduler-config* explain* config*`)}`,
     },
   },

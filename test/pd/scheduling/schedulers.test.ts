@@ -166,7 +166,8 @@ t.test('each invalid scheduler request is refused with the allowed values, and c
   ] as const
   for (const [asked, reason] of wrong) t.match(model.ask('ChangeScheduling', asked), { error: { kind: 'InvalidArgument', reason } })
   t.same(model.pd.state.encode(), before)
-  for (const [subject, name, reason] of [['peer', '1', /region, store, node, node-stop or scheduler/], ['store', '-1', /whole number/], ['store', '9', /there are 1/],
+  for (const [subject, name, reason] of [['peer', '1', /region, store, node, node-stop or scheduler/],
+    ['store', '-1', /whole number/], ['store', '9', /there are 1/],
     ['scheduler', 'x', /there are evict/]] as const) t.match(model.ask('Explain', { subject, name }), { error: { kind: 'InvalidArgument', reason } })
   t.match(model.ask('Explain', { subject: 'region', name: '9' }), { error: { kind: 'RegionNotFound' } })
   t.match(model.ask('ScatterRegions', { regionIds: Array(5_000).fill(regionId(1)), group: '' }), { error: { kind: 'LimitExceeded' } })
