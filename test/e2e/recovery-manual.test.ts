@@ -164,11 +164,11 @@ t.test('one disk of a node is lost', async t => {
 
   const lost = node.stores[2]!.storeId
   for (const command of commandsOf(t.name)) t.match(await ctl(command.replace('ID', String(lost))), { code: 0 })
-  const restarted = await cluster.node(flags)
+  const { stores } = await cluster.node(flags)
+  t.same(stores.map(({ storeId, state }) => `${node.stores.some(old => old.storeId === storeId) ? 'old' : 'new'} ${state}`),
+    ['old serving', 'old serving', 'old removed', 'new serving'])
   await waitFor('the lost store to be a tombstone', patienceMs,
     async () => (await pd.getStores()).find(store => store.storeId === lost)?.state === 'tombstone' || undefined, 500)
-  const stores = await restarted.until('the node to drop the lost store', now => now.every(store => store.storeId !== lost))
-  t.same(stores.map(({ storeId }) => node.stores.some(old => old.storeId === storeId)), [true, true, false])
   await untilHealthy()
   await raw.put('written', 'value')
   t.equal(Buffer.from((await raw.get('kept'))!).toString(), 'value')
