@@ -4,7 +4,7 @@ import { CommandError } from './output.js'
 
 export const timeoutHelp = 'time limit for the whole command; without this flag, each request gets 10s'
 
-/** A process runs one command, so there is one limit. */
+/** The command's time limit. It is module state because a process runs only one command. */
 let limit: { readonly timeoutMs: number; readonly endMs: number } | undefined
 
 /** Whether --timeout was given, before or after the subcommand's name. */

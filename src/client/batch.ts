@@ -45,7 +45,7 @@ export const requestBytesMax = 512 << 10
  * region never repeats another's part. Keys are not kept in order, so a write must not contain a key twice. It uses callbacks,
  * because promises for each part would cost a small batch more than encoding its requests.
  */
-// hot path: bench txn
+// Hot path: measure changes with bench txn.
 export class Batch<N extends RpcName> {
   readonly #router: Router
   readonly #shape: BatchShape<N>
@@ -189,7 +189,7 @@ export class Batch<N extends RpcName> {
     }
     if (!isTooLarge(outcome.error) || part.length === 1) return this.#fail(part, outcome.error, done)
     const middle = part.length >>> 1
-    // One half after the other: each response may be as large as a frame.
+    // Send the halves one after the other, because each response may be as large as a frame.
     this.#send({ part: part.slice(0, middle), first, last }, () => { this.#send({ part: part.slice(middle), first, last }, done) })
   }
 
@@ -209,6 +209,9 @@ export class Batch<N extends RpcName> {
   }
 }
 
-/** The size of a response, or of the locks that a request writes, is not known in advance. Fewer keys make either smaller. */
+/**
+ * The limit errors after which a part is halved and retried. The size of a response, or of the locks that a request writes, is not known
+ * in advance.
+ */
 const sizeLimits: ReadonlySet<string> = new Set<LimitName>(['responseBytesMax', 'frameBytesMax', 'entryBytesMax'])
 const isTooLarge = (error: KarstError): boolean => error instanceof LimitExceededError && sizeLimits.has(error.limit)

@@ -25,7 +25,7 @@ const searchMsMax = 4_000
 /** The pause between searches, and between checks of the direct path while a tunnel is in use. */
 const againMs = 1_000
 
-/** A way to one node through another, used while the node does not respond directly. It sets no timer: requests drive it. */
+/** A route to one node through another, used while the node does not respond directly. It sets no timer: requests drive it. */
 export class Detour {
   readonly #parts: DetourParts
   /** Tunnels that are being tried, in use, or finishing their calls. */
@@ -33,7 +33,7 @@ export class Detour {
   #tunnel: TunnelChannel | undefined
   #searchAtMs = -Infinity
   #checkAtMs = -Infinity
-  /** Advances when a search is decided. */
+  /** Incremented when a search has its result, so that later responses to it are ignored. */
   #round = 0
 
   constructor(parts: DetourParts) { this.#parts = parts }

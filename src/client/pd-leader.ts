@@ -115,14 +115,14 @@ export class PdLeader {
     return channel
   }
 
-  /** Looks for a way through the other members to a leader that they name, but that does not respond to this client. */
+  /** Searches for a tunnel through the other members to a leader that they name, but that does not respond to this client. */
   #goAround(address: string): void {
     const { openTunnel, isNode } = this.#options
     if (openTunnel === undefined || this.#isClosed) return
     const direct = this.#direct(address)
     const detour = this.#detours.get(address) ?? new Detour({
       env: this.#env, direct, openTunnel, isNode, vias: () => this.#addresses.filter(other => other !== address),
-      // All requests to PD are safe to repeat.
+      // Pending requests can be resent through the tunnel, because all requests to PD are safe to repeat.
       onFound: () => { direct.breakOff?.('it responds through another member') }, onRequest: () => { this.forwardedRequests++ },
     })
     this.#detours.set(address, detour)

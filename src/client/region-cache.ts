@@ -132,7 +132,7 @@ export class RegionCache {
   all(): readonly Route[] { return this.#routes }
 
   /** The route whose region contains `key`. */
-  // hot path: bench client-put
+  // Hot path: measure changes with bench client-put.
   find(key: Uint8Array): Route | undefined {
     const at = this.#upperBound(key) - 1
     const route = this.#routes[at]

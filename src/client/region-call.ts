@@ -133,7 +133,7 @@ export class RegionCall<N extends RpcName> {
     else this.#attempt()
   }
 
-  // hot path: bench client-put
+  // Hot path: measure changes with bench client-put.
   #attempt(): void {
     const route = this.#parts.finder.find(this.#place)
     if (route === undefined) return this.#load()
@@ -177,7 +177,7 @@ export class RegionCall<N extends RpcName> {
     const follower = route.nearest(isUnfit, storeId => pool.nearness(storeId))
     const nearest = follower ?? route.leader
     if (nearest === undefined || pool.hasNearer(nearest.storeId)) finder.review(route, this.#replicaAtMs, isStale)
-    // A leader that is cut off has no lease, but it still serves old timestamps as a replica.
+    // A partitioned leader has no lease, but it still serves stale reads as a replica.
     return isStale ? nearest : follower
   }
 
@@ -250,7 +250,7 @@ export class RegionCall<N extends RpcName> {
     if (isReplicaRead && this.#isOfReplica(error, route, peer)) return this.#hop('readIndex', `${error.kind} at store ${peer.storeId}`)
     if (isRegionError(error)) {
       const reaction = reactTo(error, route, peer, this.#parts, isReplicaRead)
-      // The route was at fault, not the replica.
+      // The cached route was stale and the replica is not at fault, so try replica reads again.
       if (isReplicaRead && !route.isCurrent) this.#skipsReplicas = false
       return this.#react(reaction)
     }

@@ -152,7 +152,7 @@ export class StorePool {
     }
     const waiting = link.waiting = [finish]
     this.#ping(link, link.channel, isUp => {
-      // A detour may have served them meanwhile.
+      // The waiting calls may have been served through a tunnel meanwhile.
       if (link.waiting !== waiting) return
       if (isUp) return this.#reached(link)
       link.waiting = undefined
@@ -177,7 +177,7 @@ export class StorePool {
     for (const next of waiting) next(true)
   }
 
-  /** Looks for a way to a store through the others. */
+  /** Searches for a tunnel to a store through the other stores. */
   #goAround(link: Link): void {
     const { env, openTunnel, onForwarded = () => undefined } = this.#options
     if (openTunnel === undefined) return

@@ -7,7 +7,7 @@ export const slabPieceBytesMax = 2 << 10
  * Allocates small, short-lived byte arrays as views into a shared buffer, which is much cheaper than an ArrayBuffer each. Do not use it
  * for long-lived data: one view keeps the whole buffer alive.
  */
-// hot path: bench put
+// Hot path: measure changes with bench put.
 export class ByteSlab {
   readonly #slabBytes: number
   #buffer: ArrayBuffer

@@ -19,7 +19,7 @@ export const undetermined = (reason: string): ServerError => ({ kind: 'Undetermi
  * Keeps an exception in a request's callback away from the caller. The callback is then called once more, with an error, so that its
  * error path releases what the request holds and responds. That path must tolerate running after a part of the success path.
  */
-// hot path: bench get, bench put
+// Hot path: measure changes with bench get, bench put.
 export function contain<T, E>(
   env: Pick<Env, 'log'>, done: (result: Result<T, E>, extra?: number) => void, errorOf: (reason: string) => E,
 ): (result: Result<T, E>, extra?: number) => void {

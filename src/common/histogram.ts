@@ -18,7 +18,7 @@ export class Histogram {
   readonly #buckets = new Float64Array(boundCount + 1)
   #sumMs = 0
 
-  // hot path: bench put
+  // Hot path: measure changes with bench put.
   observe(ms: number, times = 1): void {
     const at = ms <= firstBoundMs ? 0 : ms > lastBoundMs ? boundCount : 32 - firstBoundLog2Us - Math.clz32(Math.ceil(ms * 1_000) - 1)
     this.#buckets[at]! += times

@@ -29,9 +29,9 @@ export interface StoreGroup<Store> {
 export const hasNodeIds = (stores: readonly Labelled[]): boolean => stores.some(store => labelOf(store.labels, nodeLabel) !== '')
 
 /**
- * Groups stores by node. Two stores are on one node if they share a node id or a `host` label, directly or through other stores.
- * In a cluster without any node id, each store is a node of its own.
- * PD's members derive replicated state from this, so a different grouping needs a new feature.
+ * Groups stores by node. Two stores are on one node if they share a node id or a `host` label, directly or through other stores. In a
+ * cluster without any node id, each store is a node of its own. PD's members derive replicated state from this, so a different grouping
+ * needs a new feature.
  */
 export function groupByNode<Store extends Labelled>(stores: readonly Store[]): readonly StoreGroup<Store>[] {
   if (!hasNodeIds(stores)) return stores.map(store => ({ name: `store-${store.storeId}`, stores: [store] }))

@@ -2,7 +2,7 @@
 import type { Identity } from './roles.js'
 
 export interface Client {
-  /** Tells connections apart. */
+  /** The remote address, which distinguishes connections. */
   readonly remote: string
   /** undefined: the port has no TLS. */
   readonly identity?: Identity | undefined
@@ -10,7 +10,7 @@ export interface Client {
   readonly role?: 'client' | 'store' | 'pd' | undefined
 }
 
-/** All connections of a certificate below admin count as one holder. Any other connection counts alone. */
+/** All connections of a non-admin certificate count as one holder. Any other connection is a holder of its own. */
 export const isLimited = ({ identity }: Pick<Client, 'identity'>): boolean => identity !== undefined && identity.role !== 'admin'
 export const holderOf = (client: Client): string => isLimited(client) ? `CN=${client.identity!.commonName}` : client.remote
 
@@ -22,11 +22,11 @@ export const shareOf = (available: number): number => Math.ceil(available * 7 / 
 
 export interface Usage {
   readonly total: number
-  /** The amount held by all certificates below admin. */
+  /** The amount held by all non-admin certificates. */
   readonly limited: number
 }
 
-/** The most that a holder may have: a share of what the others leave. Certificates below admin also leave a reserve for admins. */
+/** The most that one holder may have: a share of what the others leave free. Non-admin certificates also leave a reserve for admins. */
 export function quotaOf(max: number, { total, limited }: Usage, own: number, isBelowAdmin: boolean): number {
   const free = isBelowAdmin ? Math.min(max - total, shareOf(max) - limited) : max - total
   return own === 0 ? free : shareOf(own + free)
@@ -35,18 +35,18 @@ export function quotaOf(max: number, { total, limited }: Usage, own: number, isB
 /** One holder's part of a Quota. */
 export class Share {
   held = 0
-  /** Connections that keep this object. */
+  /** The number of open connections that use this share. */
   users = 0
 
   constructor(readonly quota: Quota, readonly kind: 'limited' | 'connection' | 'node') {}
 
-  /** No use by clients keeps a node out. */
+  /** Whether this holder may take `amount` more. What clients hold never counts against a store or PD member. */
   allows(amount: number): boolean {
     const { quota, held, kind } = this
     return held + amount <= (kind === 'node' ? quota.max : quotaOf(quota.max, quota, held, kind === 'limited'))
   }
 
-  /** Unconditional. A negative amount releases. */
+  /** Changes the held amount without checking the quota. A negative amount releases. */
   change(amount: number): void {
     this.held += amount
     this.quota.total += amount
@@ -68,8 +68,8 @@ export class Quota implements Usage {
 
   constructor(readonly max: number) {}
 
-  /** @returns what to release the amount on; undefined: the client has used up its quota, or the table is full */
-  // hot path: client-go raw get
+  /** Takes a part of the quota. @returns the share to release it on; undefined if the client's quota is used up or the table is full */
+  // Hot path: measure changes with client-go raw get.
   take(client: Client, amount = 1): Share | undefined {
     const share = this.#shareOf(client)
     if (!share.allows(amount)) return undefined
@@ -97,7 +97,7 @@ export class Quota implements Usage {
     return share
   }
 
-  /** Empty shares are kept until now, because a busy client's share is empty between any two requests. */
+  /** Drops the empty shares. That is not done on release, because a busy client's share is empty between any two requests. */
   #sweep(): void {
     for (const shares of [this.#byName, this.#byConnection]) {
       for (const [key, { held, users }] of shares) if (held === 0 && users === 0) shares.delete(key)

@@ -19,7 +19,7 @@ export interface Waterfall {
 }
 
 /** Times one request. The request is in exactly one stage at a time, and may return to an earlier one. */
-// hot path: bench put, bench get
+// Hot path: measure changes with bench put, bench get.
 export class RequestTrace {
   readonly #clock: Clock
   #stage: Stage = Stage.prepare

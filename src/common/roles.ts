@@ -145,7 +145,7 @@ export class Identity {
     return ttlMs <= barrierTtlMsMax ? undefined : this.denial(`a GC barrier of more than ${barrierTtlMsMax / 3_600_000} h`)
   }
 
-  /** Below admin, each certificate has GC barriers of its own, so that it cannot move or drop another service's. */
+  /** Gives each non-admin certificate its own namespace of GC barriers, so that it cannot move or drop another service's barrier. */
   barrierOwner(owner: string): string { return this.role === 'admin' ? owner : `${this.commonName}/${owner}` }
 
   /** The client for which this one forwards a call. It never has a higher role. */

@@ -1,7 +1,7 @@
 const windowMs = 10_000
 
 /** The round-trip time of a path, without queueing: the lowest sample of the current and the previous window of 10 s. */
-// hot path: bench txn
+// Hot path: measure changes with bench txn.
 export class RoundTrip {
   #current = Infinity
   #previous = Infinity

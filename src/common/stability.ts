@@ -1,4 +1,4 @@
-/** A failure this soon after a recovery is a relapse, which doubles the next wait up to `waitsMax` times the usual one. */
+/** A failure within this many stability periods after a recovery is a relapse. It doubles the next wait, up to `waitsMax` periods. */
 const relapseWaits = 6
 const waitsMax = 8
 
@@ -13,7 +13,7 @@ export class Stability {
   get isFailing(): boolean { return this.#stableAtMs === Infinity }
   isStable(nowMs: number): boolean { return nowMs >= this.#stableAtMs }
 
-  /** @param firstWaitMs  the wait after a failure that is no relapse */
+  /** Records a failure. @param firstWaitMs  how long the node must then respond to count as stable, unless the failure is a relapse */
   failed(nowMs: number, firstWaitMs = this.stableMs): void {
     if (this.isStable(nowMs)) {
       const isRelapse = nowMs - this.#stableAtMs < relapseWaits * this.stableMs

@@ -29,14 +29,14 @@ export class TrafficMeter {
 
   constructor(nowMs: number) { this.#sinceMs = nowMs }
 
-  // hot path: bench get
+  // Hot path: measure changes with bench get.
   read(region: RegionId, bytes: number): void {
     const counts = this.#of(region)
     counts[0]++
     counts[1] += bytes
   }
 
-  // hot path: bench put
+  // Hot path: measure changes with bench put.
   write(region: RegionId, bytes: number): void {
     const counts = this.#of(region)
     counts[2]++

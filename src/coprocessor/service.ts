@@ -61,7 +61,7 @@ export class CoprocessorService implements Coprocessor {
     const { clock } = this.#options.env
     const { ranges, wasOrdered } = normalizeRanges(request.ranges.length > rangesMax ? [] : request.ranges)
     const running: Running = {
-      // A client finds the rest of a page by a search in its own ranges, which needs them in order.
+      // Page only if the ranges were sorted, because the client finds the rest of a page by searching its own ranges.
       request, ranges, pagingSize: wasOrdered ? request.pagingSize : 0, startMs: clock.monotonicMs(), cleanups: [],
       finish: result => {
         if (!this.#running.delete(running)) return
@@ -161,7 +161,7 @@ export class CoprocessorService implements Coprocessor {
       case 'blocked': return ok(outcome)
       case 'invalid': return err({ kind: 'InvalidArgument', reason: outcome.reason })
       case 'failed': return err({ kind: 'OtherFailure', reason: outcome.reason })
-      // A snapshot that was not ended by the store has timed out.
+      // If the snapshot is closed and the store did not end it, it has timed out.
       case 'storageError': return outcome.code === 'closed' ? late
         : err(view.failed(view.region.regionId, new StorageError(outcome.code, outcome.reason)))
       case 'exception': throw Object.assign(new Error(outcome.reason), { stack: outcome.stack })

@@ -45,7 +45,7 @@ export function movingText({ state, progress, snapshots }: StoreRow): string {
   return parts.filter(text => text !== '' && text !== 'serving').join(', ') || '–'
 }
 
-/** The figures of such a store are those of its last heartbeat, and must not be shown as current. */
+/** Whether the store is not responding. Its figures are then those of its last heartbeat, and must not be shown as current. */
 export const isSilent = ({ condition }: Pick<StoreRow, 'condition'>): boolean => ['no answer', 'disconnected', 'down'].includes(condition)
 
 export const leadersOf = ({ unavailableRegions }: Overview, { leaders, reportedLeaders }: StoreRow): number =>

@@ -21,7 +21,9 @@ export const rowsMax = 8
 export const answerMsMax = 1_500
 export const slowWithinMs = 300_000
 
-/** Requests that may wait for a lock count as neither, because their latency says nothing about the store. */
+/**
+ * Classifies requests as reads or writes. Those that may wait for a lock are neither, because their latency says nothing about the store.
+ */
 const kinds = { reads: /^(Raw|Kv).*(Get|GetTtl|Scan)$/, writes: /^Raw.*(Put|Delete|DeleteRange|Cas)$|^Kv(Prewrite|Commit|Flush)$/ }
 type Pair<T> = { readonly reads: T; readonly writes: T }
 const both = <T>(of: (kind: keyof typeof kinds) => T): Pair<T> => ({ reads: of('reads'), writes: of('writes') })

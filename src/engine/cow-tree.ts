@@ -66,7 +66,7 @@ function sumBytes(children: readonly Node[]): number {
 
 /** A read-only version of the tree. In all methods, an empty `end` is unbounded. */
 export class TreeView {
-  /** @param root public only for CowTree */
+  /** @param root  the root node, which only CowTree may access */
   constructor(public root: Node) {}
 
   /** The total size of all keys and values. */

@@ -150,7 +150,7 @@ export class RegionIndex {
     region.head = 0
     for (const { data } of older) this.#cachedBytes += data.length + entryOverheadBytes
     this.#cachedEntries += older.length
-    // The region goes to the end of the queue: the eviction of any earlier append would take these entries with it.
+    // Move the region to the end of the eviction queue. Otherwise evicting any of its earlier appends would drop these entries too.
     this.#appended = this.#appended.filter((one, at) => at >= this.#appendedHead && one.regionId !== regionId)
     this.#appendedHead = 0
     this.#appended.push({ regionId, lastIndex: region.lastIndex })
@@ -169,7 +169,7 @@ export class RegionIndex {
   }
 
   /** The entries of [low, high) that fit into bytesMax, at least one; undefined unless the whole range is cached. */
-  // hot path: bench targets put-100
+  // Hot path: measure changes with bench targets put-100.
   cached(regionId: RegionId, low: number, high: number, bytesMax: number): Entry[] | undefined {
     const region = this.#regions.get(regionId)
     if (region === undefined || low >= high || high > region.lastIndex + 1) return undefined

@@ -24,7 +24,7 @@ const addon = wholeAddon as unknown as {
 const Job = { Add: 0, Convert: 1, Seal: 2, Discard: 3, Read: 4, Ingest: 5 } as const
 const Thread = { Ingest: 0, Read: 1, FirstWriter: 2 } as const
 const writerThreads = 2
-/** A file's number, then what it is: the description, a part, or a download. */
+/** Matches the names of staged files: the file's number, then a suffix for its description, a part or a download. */
 const ownName = /^(\d+)(\.json|-\d-\d+|\.download)$/
 
 /** The contents of `N.json`. Byte strings are in hex, and timestamps decimal. */
@@ -109,7 +109,7 @@ export class RocksIngestFiles implements IngestFiles {
     const file = fileOf(stem, description)
     const finish: FileDone<StagedFile> = result => {
       if (!result.ok) this.remove(file)
-      // Outside the promise, so that an exception in `done` is not swallowed.
+      // Call `done` outside the promise chain, so that an exception in it is not swallowed.
       setImmediate(() => { if (!this.#isClosed) done(result) })
     }
     writeDurably(`${stem}.json`, JSON.stringify(description)).then(() => { finish(ok(file)) }, (error: unknown) => {
@@ -198,7 +198,7 @@ async function writeDurably(path: string, text: string): Promise<void> {
   }
 }
 
-/** In order, so that a description goes before its parts. */
+/** Removes the files in order, so that a description is deleted before its parts. */
 function removeAll(paths: readonly string[]): void {
   paths.reduce((before, path) => before.then(() => rm(path, { force: true })), Promise.resolve())
     .catch((error: unknown) => { ignore(error, 'the next start finds the file again') })

@@ -106,7 +106,7 @@ export class RocksReads {
     }
   }
 
-  // hot path: bench/micro/records
+  // Hot path: measure changes with bench/micro/records.
   #records(snapshot: number, request: Uint8Array, tier: Tier): Hot<Uint8Array> {
     const arena = arenaFor(request.length)
     arena.set(request)
@@ -120,7 +120,7 @@ export class RocksReads {
     return length === spilled ? addon.takeSpill() : this.#slab.copy(arena.subarray(request.length, request.length + length))
   }
 
-  // hot path: bench/micro/engine
+  // Hot path: measure changes with bench/micro/engine.
   #get(snapshot: number, cf: Cf, key: Uint8Array, tailBytes: number, tier: Tier): Hot<Uint8Array | undefined> {
     const arena = arenaFor(key.length)
     arena.set(key)
@@ -130,7 +130,7 @@ export class RocksReads {
     } catch (error) {
       throw storageError(error)
     }
-    // Only requests read the cached tier, and they do not keep the value.
+    // Values from the cached tier can use the slab, because only requests read that tier, and they do not keep the value.
     if (length >= 0) return tier === cached ? this.#slab.copy(arena.subarray(0, length)) : copyOut(arena, length)
     return length === none ? undefined : length === spilled ? addon.takeSpill() : 'cold'
   }
@@ -150,7 +150,7 @@ export class RocksReads {
     }
   }
 
-  // hot path: bench scan
+  // Hot path: measure changes with bench scan.
   #scan(snapshot: number, options: ScanOptions, tier: Tier, cancelToken: number): Hot<ScanPage> {
     const { cf, start, end, rowsMax, bytesMax, isBorrowed = false } = options
     assert(rowsMax >= 1, 'a scan asks for at least one row')

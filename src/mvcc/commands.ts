@@ -122,7 +122,10 @@ export interface CheckTxnStatusRequest {
   readonly callerStartTs: Ts
   /** The time against which the TTL is checked; tsMax: treat the lock as expired. */
   readonly currentTs: Ts
-  /** Roll back a transaction that has left no trace. Otherwise the result is TxnNotFound, because its prewrite may still arrive. */
+  /**
+   * Roll back a transaction that has no lock or record on its primary key. Otherwise the result is TxnNotFound, because its prewrite may
+   * still arrive.
+   */
   readonly rollbackIfNotExist: boolean
   /** The transaction is known to have fallen back from async commit. */
   readonly forceSyncCommit: boolean

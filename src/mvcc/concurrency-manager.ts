@@ -107,7 +107,7 @@ export class ConcurrencyManager {
   }
 
   /** Binary search. Keys have long common prefixes, and what the key shares with both bounds is not compared again. */
-  // hot path: bench txn-10
+  // Hot path: measure changes with bench txn-10.
   #indexOf(engineKey: Uint8Array): number {
     let low = 0
     let high = this.#locks.length

@@ -12,7 +12,7 @@ import { typeOf } from './record-bytes.js'
 /** A transaction with this many locks in one region is large, and its further locks are not tracked individually. */
 export const largeLocksMin = 1_024
 const recordHeaderBytes = 12
-/** The slab is small, because an abandoned transaction keeps its sample for long. */
+/** The slab is small, because an abandoned transaction keeps its sample lock, and so the whole slab, alive for a long time. */
 const slab = new ByteSlab(4 << 10)
 
 /** A transaction that has prewritten keys in this region and is not known to have finished. */
@@ -56,7 +56,7 @@ export class LockIndex {
    * Updates the index from a Raft entry's records, which are borrowed and packed as in engine/api.ts.
    * @returns whether any record is transactional
    */
-  // hot path: bench put, bench txn
+  // Hot path: measure changes with bench put, bench txn.
   apply(records: Uint8Array): boolean {
     let isTxn = false
     for (let at = 0; at < records.length;) {

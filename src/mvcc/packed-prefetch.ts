@@ -25,7 +25,7 @@ const headerBytes = 16
 const noRow = 0xff
 
 /** Decodes the addon's prefetch response. @param answer  owned bytes */
-// hot path: bench/micro/records
+// Hot path: measure changes with bench/micro/records.
 export function decodeMemories(answer: Uint8Array, reads: readonly KeyRead[]): KeyMemory[] {
   let at = 0
   const takeRow = (): Row => {

@@ -104,7 +104,7 @@ function writeHeader(request: Uint8Array, at: ReadAt, header: Header): number {
   return body
 }
 
-// hot path: bench/micro/records
+// Hot path: measure changes with bench/micro/records.
 function encodeRead(read: GetRead | ScanRead): Uint8Array {
   if (read.kind === 'scan') {
     const { start, end, rowsMax, keysMax, bytesMax, sampleStep } = read
@@ -126,7 +126,7 @@ function encodeRead(read: GetRead | ScanRead): Uint8Array {
 
 const latestRead: ReadAt = { ts: tsMax, isolation: 'SI', resolvedLocks: [], committedLocks: [], isReplicaRead: false, needCommitTs: false }
 
-// hot path: bench/micro/records
+// Hot path: measure changes with bench/micro/records.
 function encodePrefetch(reads: readonly KeyRead[]): Uint8Array {
   let bodyBytes = 0
   for (const { engineKey } of reads) bodyBytes += readEntryBytes + engineKey.length
@@ -139,7 +139,7 @@ function encodePrefetch(reads: readonly KeyRead[]): Uint8Array {
 const answerHeaderBytes = 24
 const answerFlag = { resume: 1, conflict: 2 } as const
 
-// hot path: bench/micro/records
+// Hot path: measure changes with bench/micro/records.
 function decodeRows(answer: Uint8Array, at: ReadAt): RowsAnswer {
   const rows = readU32(answer, 0)
   const rowsEnd = answerHeaderBytes + readU32(answer, 4)

@@ -12,7 +12,7 @@ const pageRows = 4_096
 const pageBytes = 1 << 20
 /** Memory of a string and its array slot, without the characters. */
 const entryOverheadBytes = 32
-/** After the key: the start timestamp, and the length of the value in the commit record or one of these two. */
+/** The size of an entry's tail, which follows the key: the start timestamp, then the inline value's length, `deleted` or `longValue`. */
 const tailBytes = tsBytes + 2
 const deleted = 0xffff
 const longValue = 0xfffe
@@ -47,7 +47,7 @@ function changeAt(entry: Entry): Change {
 const cursorAt = ({ commitTs, engineKey }: Change): Cursor => ({ ts: commitTs, key: engineKey })
 const bytesOf = (entries: readonly Entry[]): number => entries.reduce((sum, entry) => sum + entryOverheadBytes + entry.length, 0)
 
-/** The first entries that fit, and at least one. */
+/** The leading entries that fit into `bytesMax`, and at least one. */
 function firstOf(entries: Entry[], bytesMax: number): Entry[] {
   let count = 0
   for (let bytes = 0; count < entries.length && (count === 0 || bytes < bytesMax); count++) {
@@ -75,7 +75,7 @@ export class Backlog {
   /** Whether `after` can advance this cursor. */
   covers(cursor: Cursor): boolean { return !isLater(this.#from, cursor) && isLater(this.#to, cursor) }
 
-  /** Drops the later half. */
+  /** Drops the later half of the changes, to save memory. */
   halve(): void {
     const kept = firstOf(this.#entries, this.#bytes / 2)
     if (kept === this.#entries) return
@@ -84,7 +84,7 @@ export class Backlog {
     this.#to = cursorAt(changeAt(kept.at(-1)!))
   }
 
-  /** The next changes after a cursor that it covers. The values of puts remain to be read. */
+  /** The next changes after a cursor that `covers` accepts. The values of puts remain to be read. */
   after(cursor: Cursor, bytesMax: number): Part {
     const entries = this.#entries
     let at = 0
@@ -118,10 +118,10 @@ export class PastChanges {
   #start: Uint8Array | undefined
   /** Sorted, and each at most half as long as the one before: no single step sorts everything. */
   readonly #runs: Entry[][] = []
-  /** Entries after it have been dropped. */
+  /** The last entry that is kept, once the size limit has dropped later ones. */
   #last: Entry | undefined
 
-  /** @param upTo  no transaction can still commit at or below it */
+  /** @param upTo  a resolved timestamp: no transaction can still commit at or below it */
   constructor(cursor: Cursor, upTo: Ts, start: Uint8Array, end: Uint8Array, bytesMax: number) {
     this.#cursor = cursor
     this.#upTo = upTo
@@ -132,7 +132,7 @@ export class PastChanges {
 
   get isDone(): boolean { return this.#start === undefined }
 
-  /** Reads the next page. Changes nothing, so it may run again on the same source; `take` gets the result. */
+  /** Reads the next page of versions. It has no side effects, so it may run again on the same source. Pass the result to `take`. */
   look(source: RecordSource): { readonly found: readonly Entry[]; readonly next: Uint8Array | undefined } {
     const start = this.#start!
     const page = source.scan({ cf: Cf.Write, start, end: this.#end, rowsMax: pageRows, bytesMax: pageBytes })

@@ -32,7 +32,7 @@ export class RangeIndex<Item extends Range> {
     entryOf(byRange, nameOf(item), () => ({ start: item.start, end: item.end, items: new Set<Item>() })).items.add(item)
   }
 
-  /** @param item  was added */
+  /** Removes an item, which must be in the index. */
   delete(item: Item): void {
     const [prefix, name] = [prefixOf(item), nameOf(item)]
     const byPrefix = this.#groups.get(prefix.length)!

@@ -85,7 +85,10 @@ export class GcKeeper {
   /** How old the safe point was that an external collector requested last; 0: none is recorded. */
   get #requestedAgeMs(): number { return Number(this.#ports.state().scheduling.tuning.settings[requestedAge] ?? 0) }
 
-  /** A collector that runs less often than its pause lasts must still find the versions that it keeps. 0: automatic GC is off. */
+  /**
+   * How long versions are kept: `gc.life-time`, or longer if an external collector requested that, so that it still finds its versions
+   * after PD's collector has resumed. 0: automatic GC is off.
+   */
   get #lifeTimeMs(): number {
     const { gcLifeTimeMs } = this.#ports.config
     return gcLifeTimeMs === 0 ? 0 : Math.max(gcLifeTimeMs, this.#requestedAgeMs)
@@ -141,8 +144,8 @@ export class GcKeeper {
   refusal(ts: Ts): ServerError | undefined { return this.#isAhead(ts) ? ahead : this.#isOn ? undefined : off }
 
   /**
-   * Records the age of a safe point that an external collector requests. That is needless while its barrier has no time limit, as TiDB's.
-   * The raise that follows in the log reports whether both were applied.
+   * Records the age of a safe point that an external collector requests. That is unnecessary while its barrier has no time limit, like
+   * TiDB's. The raise that follows in the log reports whether both were applied.
    */
   recordRequest(safePoint: Ts): void {
     const isInCharge = this.#barriers().some(({ owner, unmovedMs }) => owner === foreignCollector && unmovedMs !== undefined)

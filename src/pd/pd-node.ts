@@ -334,7 +334,7 @@ export class PdNode implements MemberNode {
   }
 
   #membersFeatures(): readonly (bigint | undefined)[] {
-    // A member that has never started is checked when it joins.
+    // Skip members that have never started: their features are checked when they join.
     return this.#group.memberIds.filter(id => this.#state.awaitedMembers.get(id) !== 0).map(id => this.#memberFeatures.get(id))
   }
 

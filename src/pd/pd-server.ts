@@ -118,7 +118,8 @@ export class PdServer {
         return this.#node.isOutdated(store, missing)
       }
       guard.confirm(store)
-      // Another store may still expose this PD. A store that had registered with it or taken its position would not fit the real one.
+      // Wait until the guard opens, because another store may still show that this PD is an old copy. A store that had registered with
+      // it, or adopted its position, would then not match the real PD.
       guard.when(true, isOpen => { if (isOpen) next(); else fail(this.#node.notLeader()) })
     })
   }

@@ -34,9 +34,9 @@ const busy = (reason: string): ServerError => ({ kind: 'ServerIsBusy', reason, b
 export class TsoQueue {
   readonly #ports: TsoQueuePorts
   readonly #quota: Quota
-  /** The queue of each holder. The holder that was served last comes last. */
+  /** The queue of each client. The client that was served last comes last. */
   readonly #lines = new Map<string, Waiting[]>()
-  /** The smallest request that is first in its line. */
+  /** The smallest count among the requests at the heads of the queues. */
   #leastCount = Infinity
   #timer: Timer | undefined
   #isServing = false
@@ -47,7 +47,7 @@ export class TsoQueue {
   }
 
   /** @returns whether the request has been answered with timestamps at once */
-  // hot path: client-go transactions
+  // Hot path: measure changes with client-go transactions.
   add(count: number, client: Client, done: Done): boolean {
     const { env, issue, waitMsMax, waitingMax } = this.#ports
     const batch = count < this.#leastCount ? issue(count) : undefined
@@ -68,13 +68,13 @@ export class TsoQueue {
     return false
   }
 
-  /** Answers what can be answered, and fails what has waited too long. */
+  /** Serves the requests that can get timestamps now, and fails those that have waited too long. */
   serve(): void {
     if (this.#isServing || this.#lines.size === 0) return
     this.#isServing = true
     const { env, issue } = this.#ports
     let failedCount = Infinity
-    // The iteration also visits the lines that are put back.
+    // The iteration also visits the queues that are inserted again during it.
     for (const [holder, line] of this.#lines) {
       const { count } = line[0]!
       const batch = count < failedCount ? issue(count) : undefined

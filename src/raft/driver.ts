@@ -76,10 +76,15 @@ export class Driver {
 
   // Elections
 
-  /** What distance adds to every timeout of this node. It is 0 below a quarter of a tick, so within a data center. */
+  /**
+   * The ticks that network distance adds to every timeout of this node. It is 0 if the round trip is below a quarter of a tick, as within
+   * a data center.
+   */
   get slackTicks(): number { return Math.min(slackTicksMax, Math.floor(slackRoundTrips * this.#locality.roundTripTicks())) }
 
-  /** A follower that yields campaigns just after the longest timeout that another voter can have drawn. */
+  /**
+   * Extends the election timeout of a follower that is not the preferred leader, to just beyond the longest that another voter can have.
+   */
   #extraTicks(drawn: number): number {
     if (this.node.role !== 'follower' || !this.#locality.yields()) return this.slackTicks
     const afterOthers = 2 * this.#electionTicks + Math.max(0, Math.ceil((drawn - this.#electionTicks) / 3))
@@ -149,8 +154,8 @@ export class Driver {
   }
 
   /**
-   * Starts a round if the lease would otherwise end before the next chance. Over a long distance several rounds are in flight, because
-   * each uses up part of its own lease.
+   * Starts a ReadIndex round if the lease would otherwise expire before the next tick can renew it. Over a long distance several rounds
+   * are in flight, because each round trip uses up part of the lease that it grants.
    */
   keepLease(tickMs: number): void {
     const isFar = this.slackTicks > 0

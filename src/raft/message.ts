@@ -39,7 +39,7 @@ export interface MessageFields {
 export type Draft = { -readonly [Field in keyof Message]: Message[Field] }
 
 /** Creates a message with empty fields for the caller to fill in. For hot paths: `stamped` sees too many object shapes to be fast. */
-// hot path: bench put --regions 100
+// Hot path: measure changes with bench put --regions 100.
 export function draft(type: MessageType, from: NodeId, to: NodeId, term: number): Draft {
   return {
     type, to, from, term: term as Term, logTerm: 0 as Term, index: 0 as LogIndex, entries: noEntries, commit: 0 as LogIndex, vote: noNode,

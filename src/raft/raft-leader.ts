@@ -49,7 +49,7 @@ function onPropose(raft: Raft, asked: Message): StepResult {
 }
 
 /** Handles a leader's own proposal of one normal entry, which needs no message and no check for configuration changes. */
-// hot path: bench targets put-100
+// Hot path: measure changes with bench targets put-100.
 export function proposeData(raft: Raft, data: Uint8Array): 'ok' | 'dropped' {
   const reason = dropReason(raft)
   return reason === undefined ? replicate(raft, [entry({ term: 0, index: 0 }, EntryType.Normal, data)]) : dropped(raft, reason)

@@ -230,7 +230,10 @@ export const rawExpiring: ExpiringRows = {
 /** In a Raft entry, a TTL above this stands for 2^32 minus itself, rounded down. That needs the cluster feature `ttlRoundsDown`. */
 export const entryTtlMax = 0xf000_0000
 
-/** The entry's form of a TTL that counts from the start of the current second, as in TiKV. One of many years is just made shorter. */
+/**
+ * Encodes, for a Raft entry, a TTL that counts from the start of the current second, as in TiKV. A TTL too large for that encoding is
+ * shortened by a second instead.
+ */
 export const roundedDown = (ttlSeconds: number): number => 2 ** 32 - ttlSeconds > entryTtlMax ? 2 ** 32 - ttlSeconds : ttlSeconds - 1
 
 /** When a value written at `nowMs` expires. Unless the TTL is `roundedDown`, that is never early, and less than a second late. */

@@ -32,7 +32,7 @@ export function deleteRawRange(store: RegionStore, request: Requests['RawDeleteR
     if (!isInSharedSpace(start)) return store.write(context, range, tombstone, done)
 
     const byPages = (): void => { store.deleteRows({ context, range, kind: 'raw', isLate }, done) }
-    // The range stays free of transactions only if none writes between this view and the tombstone.
+    // The range tombstone is safe only if no transaction writes between this view and the tombstone's entry.
     const options = { term: view.term, noTxnWriteAfter: view.visibleIndex }
     const atOnce = (): void => {
       store.write(context, range, tombstone, written => {

@@ -58,7 +58,7 @@ class RawService {
     this.#ttlClock = ttlClock
   }
 
-  // hot path: bench raw-service
+  // Hot path: measure changes with bench raw-service.
   get(request: Requests['RawGet'], respond: Respond<'RawGet'>, rpc: RpcHandlerContext): void {
     const refusal = checkKey(request.key)
     if (refusal) return respond(err(refusal))
@@ -70,7 +70,7 @@ class RawService {
     })
   }
 
-  // hot path: bench raw-service
+  // Hot path: measure changes with bench raw-service.
   put(request: Requests['RawPut'], respond: Respond<'RawPut'>, rpc: RpcHandlerContext): void {
     const { key, value, ttlSeconds } = request
     const bytes = putBytes(key, value, ttlSeconds)

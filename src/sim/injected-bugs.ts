@@ -19,7 +19,7 @@ export interface Simulator {
 
 interface Bug { readonly name: string; readonly disks: boolean; readonly changes: readonly unknown[]; readonly mistakes: string[] }
 
-/** scripts/plants.mjs */
+/** The exports of scripts/plants.mjs. */
 interface BugTools {
   readonly ownPlants: string
   readPlants(folder: string): Bug[]
@@ -56,13 +56,13 @@ export async function simulatorFor(sim: Command): Promise<Simulator> {
   tools.plantedFiles(all)
   const [mistake] = [...bugs, all].flatMap(bug => bug.mistakes)
   if (mistake !== undefined) sim.error(`error: --plant ${all.name} cannot be applied to the sources: ${mistake}. Try one bug at a time.`)
-  // Inside the checkout, where the bundle finds its packages.
+  // Build inside the checkout, where the bundle can resolve its packages.
   mkdirSync(join(root, 'dist/plants'), { recursive: true })
   const folder = mkdtempSync(join(root, 'dist/plants/'))
   try {
     await tools.buildPlanted(all, join(folder, 'sim.js'))
     const built = await import(pathToFileURL(join(folder, 'sim.js')).href) as Pick<Simulator, 'runSeed' | 'runTwice' | 'report'>
-    // The report of a failure ends with the command that replays it.
+    // Append `--plant` to the replay command with which a failure report ends.
     return { ...built, report: (...args) => `${built.report(...args)} --plant ${all.name}`, hasBugs: true, needsDiskFaults: all.disks }
   } finally {
     rmSync(folder, { recursive: true, force: true })

@@ -13,7 +13,7 @@ export interface SeedOptions {
   readonly isOneZone?: boolean
 }
 
-/** Cluster seeds 1, 9, 17 and so on begin with the drill of timestamps. */
+/** Cluster seeds 1, 9, 17 and so on begin with the timestamp scenarios of cluster/timestamp-drill.ts. */
 const drillEach = 8
 
 /** Runs one seed at one level in this thread. Only the outcome's `wallMs` is nondeterministic. */

@@ -12,7 +12,7 @@ const callbackFailed = (reason: string): StorageError => new RefusedReadError(fa
 export const containRead = <T>(env: Env, done: ReadDone<T>): ReadDone<T> => contain(env, done, callbackFailed)
 
 /** These callbacks run inside the store's turn, where an exception would stop the store. */
-// hot path: bench txn
+// Hot path: measure changes with bench txn.
 export function containOptions(env: Env, options: WriteOptions): WriteOptions {
   const { onProposed, onCommitted, onSettled, term, noTxnWriteAfter, mayUseReserve } = options
   // No spread: adding fields to one makes V8 create a hidden class for every write.
@@ -23,7 +23,7 @@ export function containOptions(env: Env, options: WriteOptions): WriteOptions {
 }
 
 /** The engine as requests read it: their callbacks cannot throw into the engine's completion loop. */
-// hot path: bench get
+// Hot path: measure changes with bench get.
 export class ContainedReader implements EngineReader {
   readonly #env: Env
   readonly #engine: EngineReader

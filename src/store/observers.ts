@@ -52,7 +52,7 @@ export class Observers {
     if (this.#led.delete(regionId)) for (const observer of this.#all) observer.onFollowing?.(regionId)
   }
 
-  // hot path: bench put
+  // Hot path: measure changes with bench put.
   applied(regionId: RegionId, { index, data }: Entry): void {
     if (this.#readers.length === 0 || !this.#led.has(regionId)) return
     const records = data.subarray(entryHeaderBytes)

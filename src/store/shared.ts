@@ -67,7 +67,7 @@ export interface StoreCounters {
   snapshotsRefused: number
 }
 
-/** What the rest of the store needs of IngestApply, which documents it. */
+/** The methods of IngestApply that the rest of the store calls. They are documented there. */
 export interface IngestHooks {
   admits(peer: Peer, entry: Entry): boolean
   onApplied(peer: Peer): void

@@ -304,7 +304,7 @@ class Store implements StoreApi {
     return isFull ? 'too many bytes of writes are in progress' : undefined
   }
 
-  // hot path: bench put
+  // Hot path: measure changes with bench put.
   write(context: RequestContext, range: KeyRange, records: Uint8Array, callback: WriteDone, given = noOptions): void {
     const done = contain(this.#shared.env, callback, undetermined)
     const options = given === noOptions ? given : containOptions(this.#shared.env, given)
@@ -337,7 +337,7 @@ class Store implements StoreApi {
     return (this.#disk.isAmple || mayUseReserve ? undefined : this.#disk.refusal(peer.region!, records)) ?? this.#pressure.refusal
   }
 
-  // hot path: bench get
+  // Hot path: measure changes with bench get.
   read(context: RequestContext, range: KeyRange, callback: (result: Result<RegionView, ServerError>) => void): void {
     const done = contain(this.#shared.env, callback, failed)
     const refusal = staleReadRefusal(context)

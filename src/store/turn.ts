@@ -98,7 +98,7 @@ export class Turn {
    * The fast path for a steady message. One for an unknown peer is dropped: the leader's heartbeats create peers.
    * @returns false if the general path has to step it
    */
-  // hot path: bench targets put-100
+  // Hot path: measure changes with bench targets put-100.
   onSteady(envelope: RaftEnvelope): boolean {
     const shared = this.#shared
     const { regionId, to, message } = envelope
@@ -134,7 +134,7 @@ export class Turn {
     this.#shared.guarded(this.#turn)
   }
 
-  // hot path: bench put, bench get
+  // Hot path: measure changes with bench put, bench get.
   readonly #turn = (): void => {
     const shared = this.#shared
     shared.counters.turns++
@@ -196,7 +196,7 @@ export class Turn {
   }
 
   /** What #carryOut does with the messages of a Ready, for a peer whose term, vote and role have not changed. */
-  // hot path: bench targets put-100
+  // Hot path: measure changes with bench targets put-100.
   #carryOutSteady(peer: Peer, { messages, entries, responses, isCommitNew, apply }: SteadyReady, work: Gathered): void {
     for (let at = 0; at < messages.length; at++) this.#send(peer, messages[at]!)
     if (isCommitNew) peer.commitUnsaved = true
@@ -366,7 +366,7 @@ export class Turn {
   #onVisible(peer: Peer, responses: readonly Message[]): void {
     if (peer.isRemoved) return
     for (const response of responses) peer.node.step(response)
-    // Entries that leave the cache within a few rounds never reach the heap's old generation.
+    // Evict applied entries from the cache early, so that they never reach the old generation of V8's heap.
     if (!this.#shared.warmedLogs.has(peer.regionId)) this.#shared.log.uncache(peer.regionId, peer.node.unneededIndex)
     const { term } = peer.node
     if (peer.isLeader && peer.state?.visibleTerm === term && peer.knownTerm !== term) {

@@ -15,8 +15,8 @@ export type CallResult<N extends RpcName> =
 export interface CallOptions {
   readonly timeoutMs: number
   /**
-   * Makes `timeoutMs` the limit of an attempt, and this the caller's own, which is never exceeded. The attempt then also gets the
-   * round-trip time, and starts anew whenever something that holds it up makes progress: the dial, its upload, data ahead of it in
+   * The caller's overall time limit, which is never exceeded. If it is set, `timeoutMs` limits only inactivity: it is extended by the
+   * round-trip time, and restarts whenever something that delays the call makes progress: the dial, its upload, data ahead of it in
    * either direction, or the server's replication over a slow link.
    */
   readonly limitMs?: number

@@ -1,5 +1,5 @@
 /** Counters by metric name, in the form that server/metrics expects: counter names end in `_total`, and labels are part of the name. */
-// hot path: bench put
+// Hot path: measure changes with bench put.
 export class Counters {
   readonly #cells = new Map<string, { value: number }>()
 

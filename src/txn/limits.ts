@@ -8,7 +8,7 @@ const keyBytesMax = limits.keyBytesMax + prefixBytes
 /** Range bounds are engine keys, whose encoding takes 9 bytes for every 8. */
 const boundBytesMax = Math.ceil(keyBytesMax / 8 + 1) * 9
 
-/** Of a command from a TiKV client. So many of TiDB's keys exceed one Raft entry, which is also TiKV's limit. */
+/** The most keys in one command of a TiKV client. That many of TiDB's keys exceed one Raft entry, which is also TiKV's limit. */
 export const unpagedKeysMax = 131_072
 export const scanKeysMax = 512
 export const scanBytesMax = 1 << 20

@@ -81,7 +81,7 @@ const commandsMax = 65_536
  * Responding and releasing the latches and memory locks are separate events. After an `Undetermined` response, the keys stay
  * latched until the store reports that the write can no longer be applied.
  */
-// hot path: bench txn
+// Hot path: measure changes with bench txn.
 export class Scheduler {
   readonly #ports: SchedulerPorts
   readonly #latches = new Latches()

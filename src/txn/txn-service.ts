@@ -350,8 +350,8 @@ class TxnService {
   }
 
   /**
-   * The timestamp takes effect through max_ts. As `minCommitTs` it would give a repeated async-commit prewrite a higher commit timestamp
-   * than the one in its locks.
+   * Prewrites after obtaining a timestamp from PD, which takes effect through max_ts. As `minCommitTs` it would give a repeated
+   * async-commit prewrite a higher commit timestamp than the one in its locks.
    */
   #prewriteFresh(request: Requests['KvPrewrite'], respond: Respond<'KvPrewrite'>, rpc: RpcHandlerContext): void {
     this.obtained.obtain(now => {
@@ -432,7 +432,7 @@ class TxnService {
     if ('kind' in bounds) return respond(err(bounds))
     if (this.hub.isWatched(request.context.regionId, bounds)) return respond(err(watchedRange))
     this.inTime(request.commitTs, respond, () => {
-      // The usual path reports a timestamp that PD has not issued.
+      // Let the ordinary ingest path report the error for a timestamp that PD has not issued.
       if (this.#concurrency.isAhead(request.commitTs)) return this.ingest({ ...request, isRangeUnused: false }, respond, rpc)
       ingestDirectly(this.#store, request, bounds, written => { respond(written.ok ? noErrors : written) })
     })

@@ -5,10 +5,10 @@ import type { RequestContext } from './context.js'
 import type { IngestRequests, IngestResponses } from './ingest-messages.js'
 
 export interface ExportTarget {
-  /** Used without `s3`. */
+  /** The local directory, used if `s3` is not set. */
   readonly directory: string
   readonly s3: Readonly<Record<S3Field, string>> | undefined
-  /** The data files go there, named after their SHA-256. This path and the next are relative to the location. */
+  /** The folder for the data files, which are named after their SHA-256. This path and the next are relative to the location. */
   readonly folder: string
   /** A store writes nothing unless the file of this name plus `.token` holds `token`. */
   readonly tokenPath: string
@@ -27,7 +27,7 @@ export interface ExportRange {
   /** Only changes after this timestamp are exported. 0: all rows are. */
   readonly sinceTs: Ts
   readonly resolvedLocks: readonly Ts[]
-  /** The files end when their rows have this size. */
+  /** A file is finished when its rows reach this size. */
   readonly fileBytes: number
 }
 
@@ -69,7 +69,7 @@ export interface BulkResponses extends IngestResponses {
   Export: {
     readonly errors: readonly KeyError[]
     readonly files: readonly ExportedFile[]
-    /** Of the transactional keys that exist at `ts` and at `sinceTs`. */
+    /** Digests of the transactional keys that exist at `ts` and at `sinceTs`. */
     readonly digests: readonly { readonly keys: number; readonly sum: number }[]
     readonly resume: Uint8Array | undefined
     /** Why the store cannot use the target. Empty: it can. */

@@ -25,7 +25,7 @@ export interface ReplicaReport {
 
 export interface MaintenanceRequests {
   SurveyReplicas: { readonly afterRegionId: RegionId | 0 }
-  /** action: replay, drop, refound or fill */
+  /** Runs one step of unsafe recovery. `action` is replay, drop, refound or fill. */
   Salvage: {
     readonly action: string; readonly regionId: RegionId; readonly lastIndex: number; readonly bounds: readonly Uint8Array[]
     readonly version: number
@@ -42,6 +42,6 @@ export interface MaintenanceResponses {
   CheckRegion: { readonly region: Region; readonly index: LogIndex; readonly replicas: readonly ReplicaVerdict[] }
   CompactRange: { readonly pending: number; readonly failed: number; readonly diskBytes: number }
   Configure: { readonly values: string; readonly online: string }
-  /** state: unknown, running, done, unreadable or skipped */
+  /** The replica's digest for a consistency check. `state` is unknown, running, done, unreadable or skipped. */
   GetDigest: { readonly state: string; readonly reason: string; readonly parts: readonly string[] }
 }

@@ -276,7 +276,7 @@ export interface StoreSurvey {
 /** The request of each RPC. Its response frame has the same request id and carries Result<Responses[N], ServerError>. */
 export interface Requests extends TxnRequests, BulkRequests, MemberRequests, MaintenanceRequests, ScheduleRequests, QueryRequests,
   SnapshotRequests {
-  // store: raw keys
+  // Requests to a store: raw keys.
   RawGet: { readonly context: RequestContext; readonly key: Uint8Array }
   RawPut: { readonly context: RequestContext; readonly key: Uint8Array; readonly value: Uint8Array; readonly ttlSeconds: number }
   RawDelete: { readonly context: RequestContext; readonly key: Uint8Array }
@@ -288,13 +288,13 @@ export interface Requests extends TxnRequests, BulkRequests, MemberRequests, Mai
   RawDeleteRange: { readonly context: RequestContext; readonly start: Uint8Array; readonly end: Uint8Array }
   RawCas: RawCasRequest
   RawGetTtl: { readonly context: RequestContext; readonly key: Uint8Array }
-  // store: operations
+  // Requests to a store: administration.
   SplitRegion: { readonly context: RequestContext; readonly keys: readonly Uint8Array[] }
   TransferLeader: { readonly context: RequestContext; readonly toStoreId: StoreId }
   ListPeers: { readonly regionId: RegionId }
   /** slowWithinMs 0: the last hour. */
   StoreVitals: { readonly slowMax: number; readonly slowWithinMs: number }
-  // PD
+  // Requests to PD.
   GetMembers: Empty
   IsBootstrapped: Empty
   Bootstrap: { readonly store: StoreMeta; readonly region: Region }
@@ -335,9 +335,9 @@ export interface Requests extends TxnRequests, BulkRequests, MemberRequests, Mai
   CheckPlacement: Empty
   /** An empty value removes a label. */
   SetStoreLabels: { readonly storeId: StoreId; readonly labels: Readonly<Record<string, string>> }
-  // from a rebuilt PD to stores; generation 0 changes nothing
+  // Collects what a store knows, to rebuild a lost PD. With generation 0 it changes nothing.
   SurveyStore: { readonly generation: number; readonly afterRegionId: RegionId | 0 }
-  // any node
+  // Served by any node.
   Ping: { readonly sentAtMs: number }
 }
 
@@ -471,7 +471,7 @@ export interface Hello {
   readonly forwardedFor?: string | undefined
 }
 
-/** kind numbers of frames; a response is the request's kind with the top bit (0x80) set. */
+/** The kind numbers of frames. A response has its request's kind with the top bit (0x80) set. */
 // Kinds 6 and 7 are in segments.ts.
 export const FrameKind = {
   Hello: 1, Raft: 2, ProtocolError: 3, Cancel: 4, Proof: 5,

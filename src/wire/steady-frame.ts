@@ -15,14 +15,14 @@ import type { RaftEnvelope } from './raft-messages.js'
 
 export const steadyFrameKind = 8
 
-/** The receiver's store id. */
+/** The size of the body's header, which holds the receiver's store id. */
 const bodyHeaderBytes = 8
 const recordBytes = 52
 const entryHeaderBytes = 8
 const paddingBytesMax = 7
-/** In place of an append's number of entries. */
+/** The value of the entry count field that marks an acknowledgement. */
 const acknowledgement = -1
-/** The numbers of raft/types.ts. */
+/** These constants repeat the message and entry types of raft/types.ts. */
 const [append, appendResponse, entryTypeMax] = [3, 4, 2] as const
 const two32 = 0x1_0000_0000
 /** The largest accepted term or index, as in other Raft frames. */
@@ -33,7 +33,7 @@ const noResponses: readonly Message[] = []
 const noEpoch = { confVer: 0, version: 0 }
 
 /** @param envelopes  steady ones, for one store */
-// hot path: bench targets put-100
+// Hot path: measure changes with bench targets put-100.
 export function encodeSteady(envelopes: readonly RaftEnvelope[], w: FrameWriter): LimitExceeded | undefined {
   w.beginRawFrame(steadyFrameKind)
   w.setU64(w.reserve(bodyHeaderBytes), envelopes[0]!.to.storeId)
@@ -60,7 +60,7 @@ export function encodeSteady(envelopes: readonly RaftEnvelope[], w: FrameWriter)
 }
 
 /** @param sender  the store at the other end of the connection @returns envelopes whose entries are views into the frame */
-// hot path: bench targets put-100
+// Hot path: measure changes with bench targets put-100.
 export function decodeSteady(frame: FrameReader, sender: StoreId): Result<readonly RaftEnvelope[], FrameError> {
   try {
     return ok(readRecords(frame, sender))

@@ -15,7 +15,7 @@ export async function callLeader<N extends 'SplitRegion' | 'TransferLeader' | 'K
   request: (context: RequestContext) => Requests[N], timeoutMs = 5_000,
 ): Promise<Responses[N]> {
   let reason = 'the region has no leader'
-  // With --timeout, pause() ends the loop.
+  // With --timeout there is no end time here, because `pause()` throws when the command's time is up.
   const endMs = timeLeftMs() === Infinity ? performance.now() + attempts * pauseMs : Infinity
   for (let attempt = 0; performance.now() < endMs; attempt++) {
     if (attempt > 0) await pause(pauseMs, reason)

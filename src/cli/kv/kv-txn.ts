@@ -80,7 +80,7 @@ async function checkScript(place: Place): Promise<void> {
     const found = statSync(place.file)
     if (!found.isFile() && !found.isDirectory()) return
   } catch {
-    // Reading it reports the cause.
+    // Ignore the error: reading the script will report it.
   }
   for await (const statement of statementsOfScript(place)) if (isQuit(statement)) break
   place.line = undefined

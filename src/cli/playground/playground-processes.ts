@@ -142,7 +142,7 @@ export function extraStoreArgs(plan: PlaygroundPlan, pdAddresses: readonly strin
     ...zoneLabels(plan, plan.stores), ...storeSets(plan)]
 }
 
-/** PD members and stores are dealt to the zones in turn. */
+/** Assigns PD members and stores to the zones round-robin. */
 const zoneAt = (index: number): string => threeZones[index % threeZones.length]!
 const zoneLabels = (plan: PlaygroundPlan, at: number): readonly string[] =>
   plan.hasZones ? ['--labels', `zone=${zoneAt(at)},host=host-${at + 1}`] : []

@@ -63,7 +63,8 @@ export class RowWrites {
       bytes += wire.length + value.length + entryOverheadBytes
     }
     const claims = [...this.#claims.values()]
-    // A pessimistic transaction then reads the latest claims, and its commit does not fail on an entry that changed after its start.
+    // Lock the keys, so that a pessimistic transaction reads the latest unique-index claims, and its commit does not fail on an entry
+    // that changed after its start.
     await txn.lock(this.#writes.map(({ key }) => key), options)
     const taken = (await txn.batchGet(claims.map(({ key }) => key), options)).findIndex(value => value !== undefined)
     if (taken >= 0) throw this.#duplicate(claims[taken]!)

@@ -85,13 +85,13 @@ export class TxnCalls {
   /** Whether any store could save time by obtaining a timestamp. */
   get isPdFar(): boolean { return (this.#parts.pd.path?.roundTripMs ?? 0) >= savingMsMin || this.#parts.prefersStoreTimestamps === true }
 
-  /** Whether this store gets a timestamp enough sooner than the client would. */
+  /** Whether letting this store obtain a timestamp saves enough time, compared with the client's own round trip to PD. */
   isShortcut(storeId: StoreId): boolean {
     const [ownMs, storeMs] = [this.#parts.pd.path?.roundTripMs ?? 0, this.router.pool.pdRoundTripMs(storeId)]
     return this.#parts.prefersStoreTimestamps === true ? storeMs < Infinity : ownMs - storeMs >= Math.max(savingMsMin, ownMs / 4)
   }
 
-  /** Whether that holds for the leaders of all these wire keys, as far as the cache knows them. */
+  /** Whether `isShortcut` holds for the leaders of all these wire keys, as far as the cache knows them. */
   isShortcutFor(keys: readonly Uint8Array[]): boolean {
     return this.isPdFar && keys.every(key => {
       const leader = this.router.find({ key: engineKeyOf(key), isBefore: false })?.leader
@@ -99,7 +99,7 @@ export class TxnCalls {
     })
   }
 
-  /** `about`, from a timestamp that is at most a second old. */
+  /** An estimate of PD's time, based on a timestamp that is at most a second old. */
   async recent(deadline: Deadline): Promise<Ts> {
     return this.#last !== tsZero && this.nowMs - this.#lastAtMs <= recentMs ? this.about : await this.timestamp(deadline)
   }

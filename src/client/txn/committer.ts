@@ -193,8 +193,8 @@ export class Committer {
   }
 
   /**
-   * The lock to which this commit yields. It can queue for one hot key, but several are never free together: `transact` then locks them
-   * one by one.
+   * The lock that this commit yields to, if any. A commit can queue for one hot key, but several are never free together, so `transact`
+   * then locks them one by one.
    */
   #rivalIn(locks: readonly LockInfo[], hasLocks: boolean): LockInfo | undefined {
     if (locks.length === 0) return undefined

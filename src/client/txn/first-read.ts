@@ -18,9 +18,9 @@ import type { PageRange, Reads, SnapshotReads } from './snapshot-reads.js'
 
 /** A snapshot or transaction that has no timestamp yet. */
 export interface Unstarted {
-  /** Takes the timestamp unless there already is one. @returns the reads at the one that counts */
+  /** Adopts the timestamp unless the snapshot already has one. @returns the reads at the snapshot's timestamp */
   adopt(ts: Ts): SnapshotReads
-  /** The usual way: with a timestamp that the client requests from PD. */
+  /** Starts with a timestamp that the client requests from PD. */
   start(deadline: Deadline): Promise<SnapshotReads>
 }
 
@@ -28,7 +28,7 @@ export interface Unstarted {
 const at: Requests['KvGet']['at'] =
   { ts: tsMax, isolation: 'SI', resolvedLocks: [], committedLocks: [], isReplicaRead: false, needCommitTs: false }
 
-/** `done`: the response, if it is complete and was read at the timestamp of `reads`. */
+/** The outcome of the first read. `done` is its response, if that is complete and was read at the timestamp of `reads`. */
 interface Tried<N extends 'KvGet' | 'KvScan'> {
   readonly reads: SnapshotReads
   readonly done?: { readonly value: Responses[N]; readonly route: Route }

@@ -88,7 +88,7 @@ export class LockResolver {
     let living: LockInfo | undefined
     for (const group of groupsOf(locks)) {
       const [lock] = group as [LockInfo]
-      // All waiters would check the same primary, and before the lock expires they would hardly ever learn anything.
+      // Skip the status check of an unexpired pessimistic lock. All waiters would query the same primary, and hardly ever learn anything.
       const isHeld = lock.lockType === 'PessimisticLock' && !hasExpired(lock, await this.#calls.recent(deadline))
       if (isHeld || !await this.#remove(group, deadline)) living = lock
     }

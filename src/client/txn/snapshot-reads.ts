@@ -73,14 +73,14 @@ export class SnapshotReads implements Passes {
     this.ts = ts
   }
 
-  /** A client without any timestamp from PD may be cut off from it, and reads locally too. */
+  /** The replica to read from. A client that has no timestamp from PD yet may be partitioned from it, so it also reads locally. */
   get #from(): ReadSource | undefined {
     if (this.#readFrom !== 'nearest') return this.#readFrom
     const { about, sampleAgeMs } = this.calls
     return sampleAgeMs === Infinity || Number((about - this.ts) >> tsLogicalBits) >= staleMsMin ? 'local' : 'nearest'
   }
 
-  // hot path: bench txn
+  // Hot path: measure changes with bench txn.
   async get(key: Uint8Array, deadline: Deadline, isExplained = false): Promise<Explained<Uint8Array | undefined>> {
     for (let backoff: Backoff | undefined; ; backoff ??= this.calls.backoff()) {
       const answer = await this.calls.ask('KvGet', key,

@@ -203,7 +203,7 @@ export class Transaction {
   async getForUpdate(key: TxnKeyInput, options?: LockOptions): Promise<Uint8Array | undefined> {
     return await this.#use(this.#withTimeToWait(options), async deadline => {
       const wire = this.#key(key)
-      // An optimistic lock needs only the snapshot, which this read then takes.
+      // An optimistic lock needs only the snapshot's timestamp, so start the read that obtains it.
       const read = !this.#isPessimistic && this.#letsStoreStart ? this.#get(wire, deadline) : undefined
       await this.#lock([wire], deadline, options?.waitMs, read)
       return (await (read ?? this.#get(wire, deadline))).value

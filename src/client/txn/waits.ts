@@ -16,7 +16,7 @@ interface Wait {
 }
 
 /** Puts deadlines on promises. All waits share one timer, because every transaction waits once or twice for a timestamp. */
-// hot path: bench txn
+// Hot path: measure changes with bench txn.
 export class Waits {
   readonly #env: Env
   readonly #aborts: AbortWatch

@@ -13,7 +13,7 @@ interface Asked { readonly resolve: (next: Next) => void; readonly reject: (erro
 const over: Next = { value: undefined, done: true }
 
 /** Delivers changes one at a time, with one promise each. Changes that are already buffered need no event-loop turn. */
-// hot path: bench watch
+// Hot path: measure changes with bench watch.
 export class ChangeIterator implements AsyncIterableIterator<Change> {
   readonly #batches: Batches
   readonly #taken: (resolvedTs: Ts) => void

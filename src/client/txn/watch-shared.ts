@@ -57,7 +57,7 @@ export class SharedFeed {
 }
 
 /** The batches that one consumer has not taken yet. It is polled instead of awaited, because each batch may go to many listeners. */
-// hot path: bench watch
+// Hot path: measure changes with bench watch.
 export class Listener {
   #waiting: Heard[] = []
   #bytes = 0

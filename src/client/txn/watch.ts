@@ -124,7 +124,7 @@ export class Watch implements AsyncIterable<Change> {
       this.#begin = cursorOf(from, keyspace)
       return
     }
-    // It begins now, and not with the iteration. Until then it only holds this timestamp, so a watch that is never used costs nothing.
+    // The watch begins now, not when it is first iterated. Until then it holds only this timestamp, so an unused watch costs nothing.
     this.#attach()
     this.#begin = calls.timestamp(calls.deadline(timeoutMs, this.#requests.signal))
     const idle = (): void => { if (!this.#isUsed) this.#detach() }
@@ -160,7 +160,9 @@ export class Watch implements AsyncIterable<Change> {
 
   readonly #onAbort = (): void => { this.#end(new AbortedError({ cause: this.#signal?.reason })) }
 
-  /** The one exit, whether or not the consumer is waiting: releases everything. A consumer that continues gets the first reason. */
+  /**
+   * Ends the watch and releases its resources, whether or not the consumer is waiting. A consumer that continues gets the first reason.
+   */
   readonly #end = (reason: Error): void => {
     if (this.#reason !== undefined) return
     this.#reason = reason
@@ -170,7 +172,7 @@ export class Watch implements AsyncIterable<Change> {
     this.#feeds.barrier.release(this)
   }
 
-  /** @throws the reason, if it has ended while it was suspended */
+  /** Moves the watch's GC barrier to `ts`. @throws the reason if the watch ended while it was suspended */
   #hold(ts: Ts): void {
     if (this.#reason !== undefined) throw this.#reason
     this.#feeds.barrier.hold(this, ts)
@@ -189,7 +191,7 @@ export class Watch implements AsyncIterable<Change> {
     }
   }
 
-  /** @returns where it continues with a feed of its own: after the state, or when it has fallen behind the shared feed */
+  /** Delivers the initial state or the shared feed. @returns the cursor from which the watch continues with a feed of its own */
   async* #fromNow(ts: Ts): AsyncGenerator<Batch | Listener, Cursor, undefined> {
     const cursor = { ts, key: emptyBytes }
     this.#hold(ts)

@@ -19,5 +19,8 @@ export const noRows: Rows = {
   batch: { column: () => ({ values: [], nulls: new Uint8Array(0) }) }, selection: { rows: new Uint16Array(0), count: 0 },
 }
 
-/** For an executor that cannot know how much input a row of output takes: it starts with what is wanted and doubles. */
+/**
+ * The next input batch size of an executor that cannot know how much input an output row takes. It starts at the rows wanted, and
+ * doubles.
+ */
 export const grownBatchSize = (previous: number, rowsWanted: number): number => Math.min(batchRowsMax, Math.max(rowsWanted, 2 * previous))

@@ -28,7 +28,7 @@ export class FilterExecutor implements Executor {
   }
 }
 
-/** Has no branch on the data, which the processor could not predict. */
+/** Keeps the rows whose value is not zero. It does not branch on the data, because the processor could not predict that. */
 function keepNonZero(values: Float64Array, nulls: Uint8Array, { rows, count }: Selection, kept: Uint16Array): number {
   let keptCount = 0
   for (let at = 0; at < count; at++) {

@@ -25,7 +25,9 @@ export class TaskMemory {
     this.#check()
   }
 
-  /** Time to end the page or to flush. The margin covers one more batch and the copies that encoding makes. */
+  /**
+   * Whether the task should end its page or flush, to free memory. The margin covers one more batch and the copies that encoding makes.
+   */
   get isLow(): boolean { return this.#retainedBytes > this.bytesMax / 4 }
 
   startBatch(): void { this.#batchBytes = 0 }

@@ -79,7 +79,7 @@ export class Pipeline {
   * run(sink: RowSink): Task<boolean> {
     const { plan: { scan, steps, outputOffsets }, environment: { openSource, pagingSize } } = this
     const last = this.executors.at(-1)!
-    // A step above an aggregation or a top-n would take partial results for final ones.
+    // Whether the plan can be paged. Not if a step lies above an aggregation or a top-n, because it would treat partial results as final.
     const canPage = pagingSize > 0 && !steps.slice(0, -1).some(({ step }) => step === 'aggregation' || step === 'topN')
     this.#scan.source = openSource(scan, this.context)
     for (;;) {

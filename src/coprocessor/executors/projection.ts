@@ -12,7 +12,7 @@ export class ProjectionExecutor implements Executor {
     const rows = this.input.next(rowsWanted)
     if (rows === undefined) return undefined
     if (rows.selection.count === 0) return noRows
-    // Evaluating on demand would repeat the warnings of a column that is read twice.
+    // Evaluate all columns at once. Evaluating on demand would repeat the warnings of a column that is read twice.
     const columns = this.operands.map(operand => operand.evaluate(rows.batch, rows.selection))
     return { batch: { column: offset => columns[offset]! }, selection: rows.selection }
   }

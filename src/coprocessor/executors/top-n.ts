@@ -71,7 +71,7 @@ export class TopNExecutor implements Executor {
   #addRows(keys: readonly Vector<unknown>[], selection: Selection): void {
     const { rows, count } = this.#withinBound(keys[0], selection)
     if (count === 0) return
-    // If the input is sorted the wrong way, every row would displace the one before it.
+    // Add the batch in reverse if it is sorted the wrong way. Otherwise every row would displace the one before it.
     const first = this.#entry(keys, rows[0]!)
     if (this.#precedes(keys, rows[count - 1]!, first)) for (let at = count - 1; at >= 0; at--) this.#add(keys, rows[at]!)
     else for (let at = 0; at < count; at++) this.#add(keys, rows[at]!)

@@ -125,7 +125,7 @@ export class TaskRun {
     const statistics = source?.statistics ?? { rows: 0, bytes: 0, versions: 0, steps: 0, hasMetNewer: false }
     return {
       kind: 'data', data, resume: key && { key: new Uint8Array(key), descending: isDescending(source!.scan) }, statistics,
-      // Pages do not report newer versions.
+      // Results from the in-memory engine are not cacheable, because its pages do not report newer versions.
       isCacheable: isCacheable && !statistics.hasMetNewer && this.#message.spec.snapshot !== undefined,
       processMs: this.processMs + this.#sliceMs,
     }

@@ -45,7 +45,10 @@ interface Lane {
   readonly queue: Set<Job>
 }
 
-/** A task of any size fits, and leaves room for others. The server's request memory limits the very large ones. */
+/**
+ * The memory that a task counts for. It is capped, so that a task of any size fits and leaves capacity for others. The server's request
+ * memory limits the very large ones.
+ */
 const bytesOf = ({ spec }: PoolTask): number => Math.min(taskBytesMax / 2, spec.program.bytes.length + spec.ranges.length)
 const insider: Client = { remote: '', role: 'store' }
 

@@ -21,7 +21,7 @@ class Page {
   readonly #endsAtMs: number
 
   constructor({ scanRowsMax, steps }: QueryPlan, readonly environment: TaskEnvironment) {
-    // A step above an aggregation or a top-n would take partial results for final ones.
+    // Whether the plan must run without paging: a step above an aggregation or a top-n would treat partial results as final.
     const isWhole = environment.pagingSize === 0 || steps.slice(0, -1).some(({ kind }) => kind === 'aggregation' || kind === 'topN')
     this.#rowsMax = isWhole ? Infinity : scanRowsMax || Number.MAX_SAFE_INTEGER
     this.#endsAtMs = environment.nowMs() + pageMs

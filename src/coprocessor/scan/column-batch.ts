@@ -54,7 +54,7 @@ export class ColumnBatch implements ScanBatch {
     this.#memory.batchNumber++
   }
 
-  // hot path: bench coprocessor
+  // Hot path: measure changes with bench coprocessor.
   column(offset: number, { rows, count }: Selection): Vector<unknown> {
     const column = this.#columns[offset]!
     const { block: { nulls, decodedIn, hasWide }, decode } = column

@@ -63,6 +63,6 @@ export function readPage(source: RecordSource, at: ReadAt, ranges: readonly Engi
     if (key !== undefined) break
     rangesDone++
   }
-  // Copies, because sending a view to another thread would clone its whole buffer.
+  // Copy the bytes, because sending a view to another thread would clone its whole buffer.
   return { rows: new Uint8Array(PackedRows.of(rows).bytes), rowRanges, next: { rangesDone, key: key && new Uint8Array(key) }, blocked }
 }

@@ -44,7 +44,7 @@ export function trimSpace(text: Bytes): Bytes {
 
 const integerPattern = /^[+-]?\d+/
 const realPattern = /^[+-]?(?:\d+(?:\.\d*)?|\.\d+)(?:[eE][+-]?\d+)?/
-/** What may stand between the number and a NUL byte, which ends the text. */
+/** Matches an unfinished exponent or number before a NUL byte, which ends the text. */
 const unfinishedPattern = /^(?:[eE][+-]?|[+-]?\.?)\0/
 
 /** The longest prefix of trimmed text that is a real number, or '0'. Reports anything that follows it. */

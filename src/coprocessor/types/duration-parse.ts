@@ -17,7 +17,7 @@ export const clockOf = (time: Time): Duration => new Duration(time.secondOfDay *
 
 const space = String.raw`[\t-\r \x85\xa0]`
 const colon = `${space}*:${space}*`
-/** A colon that no number follows spoils the form, unless the seconds were read. */
+/** The minutes and seconds of a TIME. A colon without a number after it makes the text invalid, unless the seconds were read. */
 const afterHours = String.raw`(?:${colon}(\d+)(?:${colon}(\d+)|(?!\d|${space}*:))|(?!\d|${space}*:))`
 const signPattern = new RegExp(`^-?${space}*`)
 const withDays = new RegExp(String.raw`^(\d+)${space}+(\d+)${afterHours}`)

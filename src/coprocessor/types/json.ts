@@ -3,7 +3,7 @@ import { SqlError } from './errors.js'
 import { MysqlType } from './field-type.js'
 import { Time } from './time.js'
 
-// As in values.ts, which imports this file.
+// The same type as in values.ts, which cannot be imported here because it imports this file.
 type Bytes = string
 type Int = number | bigint
 

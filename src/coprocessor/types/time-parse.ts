@@ -42,7 +42,7 @@ export function parseTime(text: Bytes, type: number, fsp: number, rules: DateRul
   if ('code' in fields) return fields
   const time = assemble(text, fields, parts.fraction, fsp, rules)
   if (parts.zone === undefined || !(time instanceof Time)) return checked(time, type, rules)
-  // TiDB's message here is a failed format string.
+  // Reproduce TiDB's message, which is a malformed format string.
   if (!fields.hasSeconds) return { code: 1292, message: `datetime%!(EXTRA string=${decodeUtf8(text.slice(0, 512))})` }
   return checked(inSessionZone(text, time, parts.zone, rules), type, rules)
 }

@@ -31,7 +31,10 @@ function isSeparator(code: number, fieldsBefore: number): boolean {
 /** One more than a DATETIME has, which is enough to see that there are too many. */
 const fieldsMax = 7
 
-/** No fields if the text is malformed. TiDB does not examine the last character, so the last field may be empty or end in any. */
+/**
+ * Splits a date into its fields; none if it is malformed. TiDB does not examine the last character, so the last field may be empty or end
+ * in any character.
+ */
 export function fieldsOf(input: Bytes): string[] {
   const text = trimSpace(input)
   if (!isDigit(text.charCodeAt(0))) return []

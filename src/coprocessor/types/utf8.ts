@@ -63,7 +63,7 @@ export function mapCharacters(text: Bytes, map: (point: number, at: number, widt
       at += width
     }
     if (text.length <= pieceBytes) return piece
-    // The copy is flat, whereas a chain of concatenations takes 32 bytes per character.
+    // Copy each piece into a flat string, because a chain of concatenations takes 32 bytes per character.
     result += arrayOf(piece).toString('latin1')
     checkpoint?.()
   }

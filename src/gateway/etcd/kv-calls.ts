@@ -65,7 +65,9 @@ export function readSavedSafePoint(access: EtcdAccess, { kept }: EtcdOptions): P
   return beforeImport(access, legacy, current).then(safePointIn, (error: unknown) => { throw etcdCallError(error) })
 }
 
-/** Many reads of a large range at once would otherwise all be encoded. @throws CallError */
+/**
+ * Reserves response memory for a range result. Otherwise many concurrent reads of a large range would all be encoded. @throws CallError
+ */
 export function claimed(response: RangeResponse, { claim }: Caller): RangeResponse {
   const bytes = bytesOf(response.kvs)
   if (claim?.reach(bytes) !== false) return response

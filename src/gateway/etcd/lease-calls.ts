@@ -3,7 +3,7 @@ import type { LeaseService } from '../generated/etcdserverpb.js'
 import type { StreamCalls, UnaryCalls } from '../grpc/call.js'
 import type { EtcdAccess } from './etcd-access.js'
 
-/** Renewals of one stream that are in the log at a time. */
+/** The most renewals of one stream that are in the Raft log at a time. */
 const renewingMax = 128
 
 export function leaseCalls(access: EtcdAccess): UnaryCalls<LeaseService> {

@@ -97,7 +97,7 @@ class WatchStream {
     return isDuplicate ? 'mvcc: duplicate watch ID provided on the WatchStream' : undefined
   }
 
-  /** @returns why there is none */
+  /** Takes a watcher slot. @returns the reason if none is free */
   #takePlace(): string | undefined {
     const { call } = this.#stream
     return this.#quota.take(call) === undefined ? overQuota(call, 'watchers', this.#quota.max) : undefined

@@ -6,7 +6,7 @@ const halves = new Uint32Array(word.buffer)
 const digits = new Uint8Array(10)
 
 /** Writes protobuf from the end to the start, so that the length of a nested message is known when its header is written. */
-// hot path: client-go raw get, client-go transactions
+// Hot path: measure changes with client-go raw get, client-go transactions.
 export class BackwardWriter {
   readonly #bytes: Uint8Array
   at: number

@@ -73,7 +73,7 @@ export class Forwarder {
     const caller = client.identity
     const { [forwardedHostHeader]: host, ...headers } = Object.fromEntries(received)
     headers[':scheme'] = this.#tls === undefined ? 'http' : 'https'
-    // Without TLS, the target would otherwise give the client the trust that it has in this store's address.
+    // Mark the call as proxied. Without TLS, the target would otherwise give the client the trust that it has in this store's address.
     headers['via'] = '2 karst'
     if (caller !== undefined) headers[callerHeader] = `${caller.role} ${Buffer.from(caller.commonName).toString('base64')}`
     const share = this.#calls.take(client)
@@ -81,7 +81,7 @@ export class Forwarder {
     const address = String(host)
     try {
       if (share === undefined) throw new CallError(Status.RESOURCE_EXHAUSTED, overQuota(client, 'forwarded calls', callsMax))
-      // Without TLS they trust the caller's address, which would be this store's.
+      // Never forward diagnostics. Without TLS they trust the caller's address, which would be this store's.
       if (headers[':path']?.startsWith('/diagnosticspb.') === true) {
         throw new CallError(Status.PERMISSION_DENIED, `diagnostics are not forwarded: call ${address} directly`)
       }

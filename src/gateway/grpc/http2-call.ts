@@ -86,7 +86,7 @@ export class Http2Call implements MessageStream, StreamListener {
   get signal(): AbortSignal {
     if (this.#abort === undefined) {
       this.#abort = new AbortController()
-      // Every command of a batch may listen.
+      // Lift Node's listener limit, because every command of a batch may listen to this signal.
       setMaxListeners(Infinity, this.#abort.signal)
       if (this.isEnded) this.#abort.abort()
     }
@@ -107,7 +107,7 @@ export class Http2Call implements MessageStream, StreamListener {
     const isIncomplete = this.#reader.isInsideMessage ? this.#sentAtMs <= sinceMs : this.#receiver?.needsEnd === true && !this.#isHalfClosed
     const [oldest] = this.#queued
     if (isIncomplete || oldest === undefined) return isIncomplete
-    // Only the connection shows progress within a message.
+    // Allow time for the whole message if the connection is moving, because only the connection shows progress within a message.
     return this.#readAtMs + (this.#connection.responses.movedAtMs > sinceMs ? msAtMinimumRate(oldest.bytes) : 0) <= sinceMs
   }
 

@@ -29,7 +29,7 @@ let words: Int32Array = new Int32Array(0)
 let isDelivering = false
 const due: (() => void)[] = []
 
-// hot path: client-go raw get
+// Hot path: measure changes with client-go raw get.
 function onEvents(start: number, end: number, buffer: Buffer | undefined): void {
   if (buffer !== undefined) [bytes, words] = [buffer, new Int32Array(buffer.buffer, buffer.byteOffset, buffer.length >> 2)]
   isDelivering = true
@@ -109,7 +109,7 @@ export class Http2Connection {
     connections.delete(this.#id)
     addon.http2Close(this.#id)
     this.#socket.destroy()
-    // This may be called from a handler of one of the streams.
+    // Deferred, because this may be called from a handler of one of the streams.
     queueMicrotask(() => {
       for (const stream of this.#streams.values()) stream.onClosed()
       this.#listener.onClose()

@@ -105,7 +105,7 @@ export class Http2Stream {
   setPaused(isPaused: boolean): void {
     if (isPaused === this.#isPaused || this.isEnded) return
     this.#isPaused = isPaused
-    // The caller may be inside its listener.
+    // Resume in a microtask, because the caller may be inside this stream's listener.
     if (!isPaused && this.#held.length > 0) queueMicrotask(() => { this.#resume() })
   }
 

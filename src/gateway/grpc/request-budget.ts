@@ -107,7 +107,7 @@ export class RequestBudget {
       if (call.isStalledSince(sinceMs)) {
         return this.#end(call, `a request was incomplete or responses unread for ${stalledMsMax} ms, and other calls need the memory`)
       }
-      // So that the next shortage does not look at it again.
+      // Restart the call's waiting time, so that the next memory shortage does not examine it again.
       this.arrived(call)
     }
     return false

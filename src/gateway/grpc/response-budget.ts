@@ -131,7 +131,7 @@ export class ResponseAccount {
     if (this.#look === undefined) this.#lookLater()
     if (!this.#isClosed && budget.holdOversized(this, bytes)) this.#oversizedBytes = bytes
     else this.change(bytes)
-    // Only responses without a claim can take a certificate that far.
+    // Enforce the certificate's quota. Only responses without a claim can exceed it.
     if (this.share !== undefined && this.share.held > shareOf(this.share.quota.max)) budget.evictLargest(this.share)
     if (budget.memory.isFull) budget.evictStalled()
     if (budget.memory.isFull) budget.evictLargest()

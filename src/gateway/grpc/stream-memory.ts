@@ -15,7 +15,10 @@ export interface StreamLimits {
   readonly openBytesMax?: number
   /** The memory limit for input that waits for a paused call. */
   readonly waitingBytesMax?: number
-  /** The default is what the one connection carries on which PD's gateway sends the requests of all its clients. */
+  /**
+   * The limit on calls of non-admin certificates. The default is what fits on the one connection that PD's gateway uses for all its
+   * clients.
+   */
   readonly limitedCallsMax?: number
 }
 

@@ -48,7 +48,7 @@ export function hiding(handlers: RpcHandlers, hidden: BareKeys, isHiding: () => 
     if (keys !== undefined) {
       return (request, respond, rpc) => keys(request).some(isHidden) && isHiding() ? respond(refusal) : handler(request, respond, rpc)
     }
-    // The view with a TTL has raw keys only, and no raw range leaves its keyspace.
+    // Raw requests need no check in the view with a TTL: it has only raw keys, and no raw range leaves its keyspace.
     if (hidden.api !== '1' || !['KvScan', 'KvScanLock', 'KvDeleteRange'].includes(name)) return handler
     return (request, respond, rpc) => handler({ ...request, ...isHiding() && outside(hidden, request as EngineRange) }, respond, rpc)
   }

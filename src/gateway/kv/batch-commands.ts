@@ -96,7 +96,7 @@ class BatchStream implements MessageReceiver {
   get #isOver(): boolean { return this.#stream.isEnded }
   get #isFull(): boolean { return this.#running >= commandsMax || this.#requestBytes >= requestBytesMax }
 
-  /** Waiting commands, with the chunk of input that they are views of, and responses behind one that the client has not read. */
+  /** The memory of waiting commands, including the input chunk that they are views of, and of responses queued behind an unread one. */
   get #waitingBytes(): number {
     const unread = this.#isWriting ? this.#answers.length : 0
     return (this.#waiting.length + unread) * messageOverheadBytes + (this.#waiting.length > 0 ? chunkBytesMax : 0)
@@ -115,7 +115,7 @@ class BatchStream implements MessageReceiver {
     if (this.#isHalfClosed && this.#running === 0) this.#stream.finish()
   }
 
-  // hot path: client-go raw get
+  // Hot path: measure changes with client-go raw get.
   #run({ id, bytes, arrivedAtMs }: UnparsedCommand): void {
     const call = this.#stream
     const claim = call.claim()
@@ -131,7 +131,7 @@ class BatchStream implements MessageReceiver {
       this.#requestBytes -= counted
       this.#answer({ id, response, claim })
     }
-    // The fast path serves RawPut and checks no role.
+    // The fast path serves RawPut without a role check, so read-only clients must not use it.
     const mayWrite = call.identity?.role !== 'read-only'
     if (this.#points === undefined || bytes.length > limits.frameBytesMax || !mayWrite) done(undefined)
     else this.#points.run(bytes, caller, done)

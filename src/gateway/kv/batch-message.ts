@@ -71,10 +71,10 @@ const encodeDeclared = (all: readonly Sent<BatchedResponse>[], requestIds?: read
 const varintBytes = 10
 
 /** Concatenated protobuf messages parse as one, with their repeated fields joined. */
-// hot path: client-go raw get
+// Hot path: measure changes with client-go raw get.
 export function encodeAnswers(answers: readonly { readonly id: CommandId; readonly response: CommandResponse }[]): Uint8Array {
   const all = answers.map(({ response }) => response)
-  // Large responses are declared ones, and are not copied again.
+  // Large responses come from the general path, and are encoded without another copy.
   if (all.every(isDeclared)) return encodeDeclared(all, answers.map(({ id }) => BigInt(id)))
   const parts = all.map(response => isDeclared(response) ? encodeDeclared([response]) : response)
   const writer = new BackwardWriter(parts.reduce((sum, part) => sum + part.length + varintBytes, varintBytes))

@@ -80,7 +80,7 @@ class CallCancels {
 const withFields = <Message extends object>(message: Message, fields: Partial<Message>): Message =>
   Object.assign(Object.create(message) as Message, fields)
 
-/** The response to a batched task has no fields for paging or the cache. */
+/** The request for one batched task. Paging and caching are off, because its response has no fields for them. */
 function batched(request: coprocessor.Request, { regionId, regionEpoch, peer, ranges }: coprocessor.StoreBatchTask): coprocessor.Request {
   const context = request.context && withFields(request.context, { regionId, regionEpoch, peer })
   return withFields(request, { context, ranges, pagingSize: 0n, isCacheEnabled: false })
@@ -114,7 +114,7 @@ function responseOut(request: coprocessor.Request, codec: KeyCodec, result: Copr
     // TiDB retries the statement if it finds these words.
     return { otherError: `${error.kind === 'WriteConflict' ? 'write conflict: ' : ''}${describeKeyError(error)}` }
   }
-  // Batched tasks share a response.
+  // Batched tasks share one response, so their sizes add up.
   const bytes = (claim?.bytes ?? 0) + response.data.length
   if (bytes > answerBytesMax) refuse(`the response has ${bytes} bytes; the limit is ${answerBytesMax}: enable paging (tidb_enable_paging)`)
   if (claim?.reach(bytes) === false) {

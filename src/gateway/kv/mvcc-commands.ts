@@ -91,7 +91,7 @@ async function recordsOf(calls: StoreCalls, context: RequestContext, key: Uint8A
     const lastTimes = families.flatMap(rows => rows.slice(-1).map(row => readTs(row.key, tsAt)))
     const oldestTs = page.more ? lastTimes.reduce(laterTs, tsZero) : tsZero
     for (const [at, list] of [writes, values].entries()) {
-      // Copies, so that the rest of the page is freed.
+      // Copy the rows, so that the rest of the page can be freed.
       const kept = PackedRows.of(families[at]!.filter(row => readTs(row.key, tsAt) >= oldestTs))
       list.push(...kept.unpack())
       bytes += kept.bytes.length

@@ -32,7 +32,7 @@ export class PointCommands {
   }
 
   /** @param bytes  a tikvpb.BatchedRequest */
-  // hot path: client-go raw get
+  // Hot path: measure changes with client-go raw get.
   run(bytes: Uint8Array, caller: Caller, done: Done): void {
     const request = pointRequestOf(bytes)
     if (request === undefined) return this.#txns.run(bytes, caller, done)

@@ -33,7 +33,7 @@ const commands = new Map<number, PointRequest['cmd']>([[delimited(1), 'Get'], [d
 const hints = new Set([...[8, 9, 10, 11, 16, 19, 27, 29, 32, 33, 37].map(varint), ...[18, 23, 24, 28, 31, 34, 36].map(delimited)])
 
 /** @param bytes  a tikvpb.BatchedRequest */
-// hot path: client-go raw get
+// Hot path: measure changes with client-go raw get.
 export function pointRequestOf(bytes: Uint8Array): PointRequest | undefined {
   const reader = new WideReader(bytes)
   try {

@@ -18,13 +18,13 @@ import type { Sent } from '../grpc/proto-codec.js'
 import { checkTimestamp, finalOut, FutureTimestamp, lateOut, reasonOf, Refused, regionErrorOut } from './region-errors.js'
 import type * as errorpb from '../generated/errorpb.js'
 
-/** One response, which clients cannot page. It reads one region, and by default a region splits at 384 MiB. */
+/** The limit on one response, which clients cannot page. It covers one region, and by default a region splits at 384 MiB. */
 export const answerBytesMax = 1 << 30
 /** The heap that one pair of a response takes beside its bytes. */
 const pairOverheadBytes = 192
 /** A client that gets ServerIsBusy sleeps for seconds, so short waits happen here instead. */
 const busyMsMax = 2_000
-/** A new leader asks PD for a timestamp first. */
+/** The pause between retries, as while a new leader gets its first timestamp from PD. */
 const stepMs = 5
 const timeoutMsDefault = 30_000
 const timeoutMsMax = 10 * 60_000
@@ -41,7 +41,10 @@ export interface StoreCallsOptions {
 
 export const timeoutMsOf = (askedMs: number): number => askedMs === 0 ? timeoutMsDefault : Math.min(askedMs, timeoutMsMax)
 
-/** No fallback to two-phase commit: not every client checks whether it happened. */
+/**
+ * The handler context of a gRPC request. It forbids the fallback to two-phase commit, because not every client checks whether it
+ * happened.
+ */
 export const rpcOf = ({ remote, arrivedAtMs, call }: Caller): RpcHandlerContext => ({
   remote, identity: call?.identity, role: 'client', nodeId: 0, features: 0n, arrivedAtMs, takesNoFallback: true, waitsForCommits: true,
   isUnpaged: true, followsTikv: true,

@@ -30,7 +30,7 @@ export interface TxnCommandPorts {
  * The fast path for BatchGet, Prewrite, Commit, BatchRollback and PessimisticLock in a batch. Like PointCommands it handles only success:
  * a transactional command that fails has changed nothing, so the general path can run it again.
  */
-// hot path: client-go transactions
+// Hot path: measure changes with client-go transactions.
 export class TxnCommands {
   readonly #ports: TxnCommandPorts
 

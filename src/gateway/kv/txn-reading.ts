@@ -64,7 +64,7 @@ async function readIndex(
   if (ranges.length > readIndexRangesMax) return inRegionError(`a read index request may have at most ${readIndexRangesMax} ranges`)
   const at = readAt(context, startTs)
   const inRanges = ranges.map(({ startKey, endKey }) => ({ at, keys: [boundOf(startKey), boundOf(endKey)], isRange: true }))
-  // Without ranges the timestamp still counts as read.
+  // Add a read without keys, so that the timestamp raises max_ts even if the request has no ranges.
   const reads = startTs === 0n ? [] : [{ at, keys: [], isRange: false }, ...inRanges]
   const { index, blocked } = await calls.ask('KvReadIndex', { context: { ...calls.contextOf(context), extras: undefined }, reads }, caller)
   const error = blocked[0]?.errors[0]

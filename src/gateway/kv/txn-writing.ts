@@ -32,7 +32,7 @@ const noChecks: PessimisticChecks = { pessimisticActions: [], forUpdateTsConstra
 
 function mutationsOf(mutations: readonly kvrpcpb.Mutation[], checks: PessimisticChecks): readonly Mutation[] {
   const { pessimisticActions: actions, forUpdateTsConstraints: constraints } = checks
-  // There may be more: client-rust sends the actions of the whole transaction with each region's mutations.
+  // More actions than mutations are fine: client-rust sends the actions of the whole transaction with each region's mutations.
   if (actions.length > 0 && actions.length < mutations.length) {
     refuse(`${actions.length} pessimistic_actions for ${mutations.length} mutations: send one for each`)
   }
@@ -79,7 +79,7 @@ async function flush(calls: StoreCalls, request: kvrpcpb.FlushRequest, caller: C
     context: calls.contextOf(context), primary, startTs: request.startTs as Ts, generation, lockTtl, txnSource: context?.txnSource ?? 0n,
     assertionLevel: knownValue('assertion_level', assertionLevels, request.assertionLevel),
   }
-  // Each lock also holds the primary key.
+  // Count the primary key in each mutation's size, because each lock holds it.
   const errors = await inSizedBatches(all, ({ key, value }) => key.length + primary.length + (value?.length ?? 0),
     mutations => calls.ask('KvFlush', { ...rest, mutations }, caller))
   return { errors: errors.map(keyErrorOut) }

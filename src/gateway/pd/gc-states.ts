@@ -48,7 +48,8 @@ async function advanceTxnSafePoint(pd: PdClient, target: bigint) {
   const [oldSafePoint, own] = [txnSafePointOf(before), ownOf(before)]
   const blocker = before.barriers.find(({ owner, ts }) => owner !== collector && ts < target)
   const ttlMs = Math.ceil(Math.max(holdMs, own?.leftMs ?? 0))
-  // Also for a target that is too low: karst's own collector must wait, or one that keeps more history would never catch up.
+  // Set the barrier even if the target is too low. karst's own collector must wait, or an external one that keeps more history would
+  // never catch up.
   const ts = toTs(higher(oldSafePoint, blocker?.ts ?? target))
   const after = await pd.setGcBarrier({ owner: collector, ts, ttlMs, reason: 'the transaction safe point of an external collector' })
   if (target < oldSafePoint) {

@@ -23,7 +23,7 @@ export const ttlSecondsOf = ({ unmovedMs, leftMs }: GcBarrier): bigint =>
 export const safePointCalls = (pd: PdClient): Pick<UnaryCalls<PDService>, SafePoints> => ({
   GetGCSafePoint: pdCall(pd, async (_request, header) => ({ header, safePoint: (await pd.getGcStatus()).safePoint })),
   UpdateGCSafePoint: pdCall(pd, async ({ safePoint }, header) => {
-    // client-go polls for the first time 10 s after its start, and can collect before that.
+    // Register as a polling client, because client-go first polls 10 s after its start, and can collect before that.
     await pd.getGcStatus(true)
     return { header, newSafePoint: (await pd.raiseSafePoint(toTs(safePoint))).safePoint }
   }),

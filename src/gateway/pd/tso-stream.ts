@@ -18,7 +18,7 @@ const requests = codecOf<TsoRequest>('pdpb.TsoRequest')
 const responses = codecOf<TsoResponse>('pdpb.TsoResponse')
 const retryMs = 250
 
-/** PD is also busy while it waits for the stores after a restart. */
+/** Whether PD throttled the request. It also returns ServerIsBusy while it waits for the stores after a restart. */
 const isThrottled = (error: ServerError): boolean => error.kind === 'ServerIsBusy' && error.reason.includes('timestamps')
 
 export interface TsoSources {
@@ -62,7 +62,7 @@ class TsoStream implements MessageReceiver {
 
   onClose(): void { this.#waiting.length = 0 }
 
-  // hot path: client-go transactions
+  // Hot path: measure changes with client-go transactions.
   #serve(): void {
     if (this.#isServing) return
     this.#isServing = true
@@ -74,7 +74,7 @@ class TsoStream implements MessageReceiver {
     this.#isServing = false
     this.#call.setPaused(this.#waiting.length > 0)
     if (this.#waiting.length === 0) this.#call.release()
-    // Waiting messages are views of one chunk of input.
+    // Count the input chunk too, because the waiting messages are views of it.
     this.#call.retain(this.#waiting.length * messageOverheadBytes + (this.#waiting[0]?.buffer.byteLength ?? 0))
     if (this.#isHalfClosed && !this.#isBusy) this.#call.finish()
   }

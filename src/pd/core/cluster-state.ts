@@ -45,7 +45,7 @@ function addressTaken({ storeId: id, address }: StoreMeta, before: string | unde
     + `${address} for good, start store ${owner} at a third address first. Do not empty either folder`
 }
 
-/** What could be recovered of a lost state from the stores (core/rebuild.ts). */
+/** The parts of a lost PD state that could be recovered from the stores (core/rebuild.ts). */
 export interface RebuiltParts {
   readonly clusterId: bigint
   readonly generation: number
@@ -158,7 +158,10 @@ export class ClusterState {
     return epoch === 0 ? undefined : { generation: this.#generation, epoch, token, idBound: this.#idBound, tsoBoundMs: this.#tsoBoundMs }
   }
 
-  /** @returns what a store has seen at `seen` that this state lacks. A rebuilt PD starts above all of earlier generations. */
+  /**
+   * Checks whether this state is behind a position that a store has seen. A rebuilt PD is ahead of all positions of earlier generations.
+   * @returns a description of what this state lacks, or undefined
+   */
   missing(seen: PdPosition): string | undefined {
     if (seen.generation === this.#generation) return this.epochs.missing(seen, this)
     return seen.generation < this.#generation ? undefined : 'a PD that was rebuilt after this data was written'
@@ -250,7 +253,7 @@ export class ClusterState {
     return ok(0)
   }
 
-  /** Call it after any change of a store or of the features. */
+  /** Groups the stores into nodes again. Call it after any change of a store or of the features. */
   #regroup(): void {
     this.#nodes = undefined
     if (hasFeature(this.#features, 'nodes')) this.#hadThreeNodes = this.nodes.keepsVotersApart

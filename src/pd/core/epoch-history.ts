@@ -36,7 +36,7 @@ export class EpochHistory {
     this.#epochs = [...this.#epochs.slice(1 - epochsMax), { token, idBound, tsoBoundMs }]
   }
 
-  /** @returns what a store has seen at `seen` that this history lacks; undefined when the position is part of it */
+  /** Checks a position that a store has seen. @returns a description of what this history lacks; undefined if it contains the position */
   missing(seen: PdPosition, current: Bounds): string | undefined {
     const at = seen.epoch - (this.#count - this.#epochs.length) - 1
     if (at >= 0 && this.#epochs[at]?.token !== seen.token) return `a PD leadership (number ${seen.epoch}) that this data does not contain`

@@ -36,7 +36,7 @@ export function nodeStatuses(
     const storeIds = node.stores.map(store => store.storeId)
     const sum = <Field extends string>(all: ReadonlyMap<number, Record<Field, number>>, field: Field): number =>
       storeIds.reduce<number>((total, id) => total + (all.get(id)?.[field] ?? 0), 0)
-    // A new PD leader has heard from no store yet, which says nothing against them.
+    // A store that has not reported to a new PD leader yet counts as up.
     const storesUp = storeIds.filter(id => ['up', 'unheard'].includes(statuses.get(id)?.liveness ?? '')).length
     return {
       name: node.name, nodeIds: [...new Set(node.stores.map(store => labelOf(store.labels, nodeLabel)))].filter(Boolean),

@@ -15,7 +15,7 @@ export interface NodeView {
   readonly name: string
   /** All but tombstones. */
   readonly stores: readonly StoreMeta[]
-  /** PD adds no second voter of a region to this node. It is the same for all nodes of a cluster. */
+  /** Whether PD refuses to add a second voter of a region to this node. The value is the same for all nodes of a cluster. */
   readonly takesOneVoter: boolean
 }
 
@@ -66,7 +66,7 @@ export class Nodes {
     return this.all.find(node => node.name === name) ?? (this.hasIds ? this.all.find(node => node.stores.some(isNamed)) : undefined)
   }
 
-  /** Why the cluster would not survive the loss of a node, if it has too few. */
+  /** A warning if the cluster has too few nodes to survive the loss of one. */
   get warning(): string | undefined {
     if (!this.hasIds || this.inService >= safeNodesMin) return undefined
     return `the cluster has ${this.inService} of the ${safeNodesMin} nodes that it needs to survive the loss of one: add a node`
@@ -78,7 +78,7 @@ export const noNodeText = (name: string, { all }: Nodes): string =>
 
 export type NodeOf = (store: StoreId) => NodeView | undefined
 
-/** Whether both stores are on a node that takes only one voter of a region. */
+/** Whether both stores are on the same node, and that node may hold only one voter of a region. */
 export function areRivals(nodeOf: NodeOf, left: StoreId, right: StoreId): boolean {
   const node = nodeOf(left)
   return left !== right && node?.takesOneVoter === true && node === nodeOf(right)
@@ -87,7 +87,7 @@ export function areRivals(nodeOf: NodeOf, left: StoreId, right: StoreId): boolea
 export const secondVoterText = (node: NodeView, other: StoreId): string =>
   `node ${node.name} has a voter of the region on store ${other} already, and a node takes only one`
 
-/** Why a region's replicas may not change like this: a node would gain a voter beside one that it has. */
+/** Rejects a membership change that would give a node a second voter of the region. @returns the reason, or undefined */
 export function secondVoterRefusal(nodeOf: NodeOf, before: readonly PeerRef[], after: readonly PeerRef[]): string | undefined {
   const votersOn = (peers: readonly PeerRef[], node: NodeView): readonly PeerRef[] =>
     peers.filter(peer => keepsVote(peer) && nodeOf(peer.storeId) === node)

@@ -4,8 +4,8 @@ import type { KeySpan } from './region-index.js'
 interface Versioned extends KeySpan { readonly version: number }
 
 /**
- * Ranges that have had a region in the tree and have none now, each with the version that it had last. The version of a key only grows,
- * so a late report cannot bring a region that was merged away back into the hole that a later split has left.
+ * Tracks the holes of the region tree: ranges that had a region and now have none, each with its last epoch version. A key's version only
+ * grows, so this lets PD reject a late heartbeat of a merged region that would otherwise fill a hole left by a later split.
  */
 export class RegionHoles {
   readonly #holes = new RegionIndex<Versioned>()

@@ -147,7 +147,7 @@ function moveLeader(site: Site): ReplicaStep | undefined {
   const least = Math.min(...penalties)
   const transferee = transferees[penalties.indexOf(least)]
   if (transferee === undefined || (!leader.isLost && least >= penalty)) return undefined
-  // An offline store keeps leading until its replacement can, if the rules prefer that to every present voter.
+  // Keep the leader on an offline store until its replacement is promoted, if the rules prefer that replacement to every current voter.
   if (leader.isLost && peers.some(view => isLearner(view) && isAble(view) && leaderPenalty(view, site) < least)) return undefined
   const reason = leader.isLost ? 'the leader\'s store is offline' : `store ${leader.peer.storeId} should not lead: ${leaderText(rules)}`
   return { kind: 'transferLeader', peer: transferee.peer, reason }
@@ -165,7 +165,7 @@ function abandonLearner(site: Site): ReplicaStep | undefined {
     if (silence === undefined) continue
     const rest = { ...site, peers: site.peers.filter(other => other !== view), around: { ...around, joiningOn: () => 0 } }
     if (addMissing({ ...rest, fit: fitRegion(rest, region.leaderId) })?.kind === 'none') continue
-    // A store that only the leader cannot reach would be chosen again.
+    // Count it as a failure if the store is up and only the leader cannot reach it. Otherwise that store would be chosen again.
     const isFailure = stores.get(view.peer.storeId)?.liveness === 'up'
     return { kind: 'removePeer', peer: view.peer, reason: `the new replica is abandoned: ${silence}`, ...(isFailure && { isFailure }) }
   }
@@ -190,7 +190,7 @@ function finishLearner(site: Site): ReplicaStep | undefined {
     return none(`the learner is catching up${since}`)
   }
   if (!learner.isHealthy) return none('the learner does not respond')
-  // A voter on the learner's node has to lose its vote in the same change.
+  // If the learner's node already has a voter, that voter must be demoted in the same change.
   const rivals = rivalsOf(peer.storeId, voters, site.stores)
   const candidates = superfluous(site).filter(view => rivals.length === 0 ? voters.length >= rules.voters : rivals.includes(view))
   const leaving = mayReplace ? replaceable(learner, candidates, site) : undefined

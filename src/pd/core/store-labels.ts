@@ -35,7 +35,7 @@ export function validateLabels(changes: Labels, before: Labels): string | undefi
 /** With `strictly-match-label`, a store must have every location label and no other. */
 export function validateStrictLabels(labels: Labels, locationLabels: readonly string[]): string | undefined {
   const missing = locationLabels.filter(name => labelOf(labels, name) === '')
-  // A node always sets `host`.
+  // `karst node` always sets the `host` label, so it is allowed even if it is not a location label.
   const isOfNode = (name: string): boolean => name === 'host' && labelOf(labels, nodeLabel) !== ''
   const unknown = Object.keys(labels).filter(name => isLocation(name) && !isOfNode(name) && !locationLabels.includes(name))
   if (missing.length + unknown.length === 0) return undefined

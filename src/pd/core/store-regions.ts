@@ -50,7 +50,7 @@ export class StoreRegions {
     for (let at = 0; at < region.peerCount; at++) this.#idsAt(region, at).delete(region.regionId)
   }
 
-  // hot path: karst sim pd
+  // Hot path: measure changes with karst sim pd.
   replace(before: RegionRecord, after: RegionRecord): void {
     const isUnmoved = before.leaderId === after.leaderId && before.peerCount === after.peerCount
       && before.packedPeers.every((value, at) => value === after.packedPeers[at])

@@ -24,11 +24,11 @@ export interface EtcdPorts {
   readonly isReplicating?: () => boolean
 }
 
-/** What the users of the store see of a replica. */
+/** The part of a replica that the etcd store's users see. */
 export type EtcdMember = Omit<EtcdReplica, 'apply' | 'onOwnCommand' | 'onRestore' | 'onLeaderChange' | 'onTick' | 'close'>
 
 const expiryCheckMs = 250
-/** Expiries in the log at a time. */
+/** The most lease expiries that may be in the Raft log at a time. */
 const expiringMax = 256
 
 /** One member's replica of the etcd store. Any member accepts writes and linearizable reads. Promises reject with EtcdError. */
@@ -39,7 +39,7 @@ export class EtcdReplica {
   readonly #recent = new RecentEvents()
   readonly #listeners = new Set<() => void>()
   readonly #expiring = new Set<bigint>()
-  /** The barrier that reads of this event-loop iteration share. */
+  /** The read barrier that all linearizable reads of this event-loop iteration share. */
   #nextBarrier: Promise<unknown> | undefined
   #expiryCheckAtMs = 0
   #isClosed = false
@@ -49,7 +49,7 @@ export class EtcdReplica {
     this.#timers = new LeaseTimers(ports.env.clock)
     this.#proposals = new Proposals(ports.env.clock, command => {
       const { term } = ports.group()
-      // Until the feature is on, the only command is a barrier, and a no-op that every release knows stands in for it.
+      // Until the `etcd` feature is enabled, the only command is a barrier. Propose a no-op that every release knows in its place.
       const { clusterId } = ports.state()
       const sequence = ports.append(this.isEnabled ? { kind: 'etcd', term, command } : { kind: 'initCluster', clusterId })
       return sequence === undefined ? undefined : { sequence, term }
@@ -125,7 +125,7 @@ export class EtcdReplica {
     if (sequence !== undefined) this.#applied(sequence, result)
   }
 
-  /** One of this member's other commands was applied, which may be the stand-in for a barrier. */
+  /** Called when a non-etcd command of this member is applied, because it may be the no-op that replaced a barrier. */
   onOwnCommand(sequence: number): void { this.#applied(sequence, ok({ revision: this.state.history.revision })) }
 
   #applied(sequence: number, result: EtcdResult): void {

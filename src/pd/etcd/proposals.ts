@@ -6,10 +6,13 @@ import type { EtcdCommand, EtcdFailure } from '../core/etcd/types.js'
 
 export const proposalLimits = {
   timeoutMs: 7_000,
-  /** Commands of one member that are not applied yet. */
+  /** The limit on one member's commands that are not applied yet. */
   waitingMax: 4_096,
   waitingBytesMax: 32 << 20,
-  /** Of those, in the log. Raft drops proposals above 16 MiB of uncommitted entries, and PD's own commands need their share. */
+  /**
+   * The limit on the bytes of those commands in the Raft log. Raft drops proposals above 16 MiB of uncommitted entries, and PD's own
+   * commands need their share.
+   */
   sentBytesMax: 2 << 20,
 } as const
 

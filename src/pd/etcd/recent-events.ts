@@ -2,7 +2,7 @@ import { eventSize } from '../core/etcd/key-history.js'
 import type { KeyHistory, Version } from '../core/etcd/key-history.js'
 import { etcdLimits } from '../core/etcd/types.js'
 
-/** The size has space for the largest revision, which deletes every key, and for as much again. */
+/** The size limit is twice that of the largest possible revision, which deletes every key. */
 export const recentLimits = { ageMsMax: 30_000, bytesMax: 2 * etcdLimits.liveBytesMax } as const
 
 interface Revision {
@@ -33,7 +33,7 @@ export class RecentEvents {
     const { revision } = history
     if (!this.has(revision - 1n)) this.clear()
     if (this.#revisions.size === 0) this.#first = revision
-    // Copies, because compaction unlinks the previous version, and a link would keep all older ones alive.
+    // Copy the versions, because compaction unlinks the previous version, and keeping a link would keep all older ones alive.
     const events = [...history.eventsFrom(revision)]
       .map(version => ({ ...version, previous: version.previous && { ...version.previous, previous: undefined } }))
     const bytes = events.reduce((sum, event) => sum + eventSize(event), 0)

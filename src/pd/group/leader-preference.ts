@@ -63,12 +63,12 @@ export class LeaderPreference implements Locality {
   /** A greeting has failed, or the Raft connection has broken. */
   onLost(id: number): void { this.#others.get(id)?.stability.failed(this.#nowMs) }
 
-  /** What this member tells the others about itself. */
+  /** This member's distance and priority, for its greetings to the other members. */
   report(): Report {
     const voters = this.#otherVoters
     const rtts = voters.map(id => this.#others.get(id)?.rtts ?? []).filter(({ length }) => length >= samples.rankingMin)
       .map(all => Math.min(...all)).sort((left, right) => left - right)
-    // A voter that has not been measured may be the nearest one.
+    // Report no round-trip time until all voters are measured, because an unmeasured one may be the nearest.
     const isComplete = voters.every(id => (this.#others.get(id)?.rtts.length ?? Infinity) >= samples.rankingMin)
     return {
       majorityRttMs: isComplete ? rtts[((voters.length + 1) >> 1) - 1] : undefined,
@@ -99,7 +99,7 @@ export class LeaderPreference implements Locality {
   readonly compare = (left: number, right: number): number =>
     this.#compareRanks(left, right) || Number(this.#isStable(right)) - Number(this.#isStable(left))
 
-  /** The other voters that rank above this member. */
+  /** The other voters that rank above this member as leader. */
   #betters(): readonly number[] { return this.#otherVoters.filter(id => this.#compareRanks(id, this.#ports.memberId) < 0) }
 
   yields(): boolean {
@@ -124,13 +124,13 @@ export class LeaderPreference implements Locality {
   onChosen(): void { this.#chosenUntilMs = this.#nowMs + chosenMs }
   onPriorityChanged(): void { this.#chosenUntilMs = -Infinity }
 
-  /** A transfer that fails suspends the lease, so it is not repeated soon. */
+  /** Records a leader transfer. The next one must wait, because a transfer that fails suspends the lease. */
   onHandOver(): void {
     this.#handOvers++
     this.#staysUntilMs = this.#nowMs + this.#ports.config.stableMs
   }
 
-  /** This member has handed over because most stores could not reach it. */
+  /** Records that this member transferred leadership because most stores could not reach it. */
   onLockedOut(): void {
     this.#lockout.failed(this.#nowMs)
     this.#lockout.responded(this.#nowMs)

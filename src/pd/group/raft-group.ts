@@ -221,7 +221,7 @@ export class RaftGroup {
     })
   }
 
-  /** Campaigns one tick after the vote guard expires, plus fewer than `dice` random ticks, unless a leader is heard from first. */
+  /** Campaigns one tick after the vote guard expires, plus fewer than `jitterTicks` random ticks, unless a leader is heard from first. */
   #campaignSoon(jitterTicks: number): void {
     this.#driver.hurry((this.#node.guardTicksLeft > 0 ? 1 : 0) + this.#env.random.below(jitterTicks), 1)
   }

@@ -42,7 +42,7 @@ export class BoundaryRepair {
 
   patrol(nowMs: number): void {
     const { tree, placement } = this.#port
-    // Otherwise the replica checker would split at a rule's key again.
+    // Repair the rules' keys first, or the replica checker would split at such a key again.
     if (!placement.repairKeys()) return
     if (this.#next === undefined) {
       if (this.#cleanAt === tree.changes) return

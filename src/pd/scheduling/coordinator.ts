@@ -143,7 +143,7 @@ export class Coordinator {
   onTick(): void {
     const { nowMs, cluster: { operators, cooldowns } } = this
     const busyMs = pollIntervalMs(this.#port.state().stores.size)
-    // Ticks come a little early or late.
+    // Add half a tick, because ticks come a little early or late.
     const sinceMs = nowMs - this.#roundAtMs + this.#port.config.tickMs / 2
     if (sinceMs < (this.#isBusy || this.scatterer.size > 0 ? busyMs : Math.max(idleMs, busyMs))) return
     this.#roundAtMs = nowMs
@@ -259,7 +259,7 @@ export class Coordinator {
     this.history.add(noteOf(ended, outcome, detail), nowMs)
     if (by === scatterName) this.scatterer.onEnd(operator.regionId, outcome, nowMs)
     if (source !== 'scheduler' || outcome === 'done') return
-    // Other regions are tried before this one is again.
+    // Start the region's cooldown, so that other regions are tried first.
     cooldowns.changed(operator.regionId, 'failure', nowMs)
     if (operator.kind === 'transferLeader') conditions.doubt(operator.peer.storeId, 'did not complete a leader transfer')
   }

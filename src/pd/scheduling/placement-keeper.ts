@@ -41,7 +41,7 @@ export class PlacementKeeper {
   /** The configuration with the current run-time settings and rules. */
   readonly config: PdConfig
   #settings: object | undefined
-  /** The wall-clock time at which a temporary one of them expires. */
+  /** The wall-clock time at which the next temporary setting expires. */
   #settingsUntilMs = Infinity
   /** Proposals that have not been applied yet. */
   #pending = 0

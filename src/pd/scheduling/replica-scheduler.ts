@@ -188,7 +188,10 @@ export class ReplicaScheduler {
     return targets.flatMap(peer => silenceOf(peer, record, views, this.#port.config) ?? [])[0]
   }
 
-  /** The last check of every operator, whatever its source. A third node may have joined, or a label changed, since it was planned. */
+  /**
+   * Rejects an operator that would put a second voter on a node. It is the last check of every operator, because a third node may have
+   * joined, or a label changed, since it was planned.
+   */
   #secondVoter({ operator }: PendingOperator, record: RegionRecord, views: ReadonlyMap<StoreId, StoreView>): string | undefined {
     return isBegun(operator, record) ? undefined : stepRefusal(nodesIn(views), operator, record.peers())
   }
@@ -199,7 +202,10 @@ export class ReplicaScheduler {
     return this.#port.leadsNot(from) === undefined ? this.#port.liveness.instability(from, operator.peer.storeId) : undefined
   }
 
-  /** The region's leader refuses a change that relies on a failed replica, so the checker repeats its choice while any is unhealthy. */
+  /**
+   * Why a checker's operator is out of date. The region's leader refuses a change that relies on a failed replica, so the checker plans
+   * again while any replica is unhealthy.
+   */
   #obsolescence(pending: PendingOperator, record: RegionRecord, views: ReadonlyMap<StoreId, StoreView>): string | undefined {
     const { operator, steps, at } = pending
     const { config } = this.#port
@@ -212,12 +218,12 @@ export class ReplicaScheduler {
     return plan !== undefined && isSamePlan(plan, pending) ? undefined : `the replica on store ${failed.storeId} does not respond`
   }
 
-  /** What was harmless when an administrator or a scheduler requested it may cost the quorum by now. */
+  /** Why an operator of an administrator or a scheduler, harmless when it was requested, would now cost the quorum. */
   #danger(pending: PendingOperator, record: RegionRecord, views: ReadonlyMap<StoreId, StoreView>): string | undefined {
     const { operator } = pending
     const isForced = 'isForced' in operator && operator.isForced === true
-    // A caught-up learner may lag briefly, and nothing retries a cancelled manual operator. The region's leader waits for it too.
-    // The learner of a hot region lags often.
+    // Do not cancel because a caught-up learner lags briefly, which is common in a hot region. Nothing would retry a manual operator, and
+    // the region's leader waits for the learner anyway.
     const isLagging = (pending.source === 'manual' || pending.by === 'balance-hot-region') && pending.at > 0 && record.down.length === 0
       && votersOf(operator).some(peer => record.pending.includes(peer.peerId))
     const refusal = isLagging || isBegun(operator, record) ? this.#stuckText(record)

@@ -45,7 +45,7 @@ export class Inflights {
       this.#start++
       if (this.#start >= this.#messagesMax) this.#start = 0
     }
-    // Starting over at the front keeps the ring as short as the window ever was.
+    // Restart an empty ring at index 0, so that it grows no larger than the most messages that were ever in flight.
     if (this.#count === 0) this.#start = 0
   }
 

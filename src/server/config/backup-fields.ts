@@ -27,7 +27,7 @@ export const allowedLocationsRule: Rule = {
   keys: ['backup.allowed-locations'],
   check: values => {
     const at = values.list('backup.allowed-locations').findIndex(entry => parseAllowed(entry) === undefined)
-    // The entry is not quoted, because it may have credentials.
+    // Do not quote the entry in the error, because it may contain credentials.
     return at < 0 ? undefined : `entry ${at + 1} of backup.allowed-locations is malformed: use an absolute directory, `
       + 's3://BUCKET/PREFIX or https://HOST/BUCKET/PREFIX, without credentials or a query'
   },

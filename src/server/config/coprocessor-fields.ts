@@ -11,7 +11,7 @@ export const coprocessorFields: readonly Field[] = [
       + 'first use. 0: one per core, up to 8.',
   },
   {
-    // Each task holds one of the store's 4,096 engine snapshots.
+    // The limit is needed because each task holds one of the store's 4,096 engine snapshots.
     key: 'coprocessor.max-tasks', kind: 'integer', default: initial.tasksMax, min: 1, max: 2_048,
     doc: 'Maximum push-down requests that are queued or running. Above it, they get ServerIsBusy.',
   },

@@ -16,7 +16,7 @@ export interface ConfigChanges {
 export class LiveConfig {
   #base: ConfigValues
   #online = new OnlineSettings()
-  /** Set until the next reload or restart. */
+  /** Online values that are not saved, and last until the next reload or restart. */
   #temporary: Readonly<Record<string, Value>> = {}
   #values: ConfigValues
   readonly #read: () => Promise<ConfigValues>
@@ -87,7 +87,7 @@ export class LiveConfig {
     return { changed: differences(before, this.#values), waiting: differences(base, wanted) }
   }
 
-  /** The steps that can fail come first. */
+  /** Switches to a new configuration. The steps that can fail come first, so that a failure changes nothing. */
   #adopt(base: ConfigValues, online: OnlineSettings, temporary: Readonly<Record<string, Value>>, take = this.onLogChange): void {
     const next = base.withAll({ ...online.values, ...temporary })
     const isNewLog = JSON.stringify(logOptions(next)) !== JSON.stringify(this.log)

@@ -52,7 +52,7 @@ const nodeRules: readonly Rule[] = [
   distinctPorts('server.grpc-addr'), distinctPorts('server.standard-grpc-addr'),
 ]
 
-/** A node keeps its id in its folder. */
+/** The store's keys that a node accepts. The node id is not one of them, because a node keeps it in its folder. */
 const isInherited = (key: string): boolean => key !== 'server.node-id'
 const { fields, rules, upstream } = storeSchema
 
@@ -60,7 +60,7 @@ export const nodeSchema: Schema = {
   program: 'karst node',
   fields: [...nodeFields, ...fields.filter(({ key }) => isInherited(key) && !nodeFields.some(field => field.key === key))],
   rules: [...rules.filter(({ keys }) => keys.every(isInherited)), ...nodeRules],
-  // One string is one path, which may contain commas.
+  // Treat a single string as one path, which may contain commas.
   upstream: {
     ...upstream, translations: { ...upstream.translations, [dataDirsKey]: raw => typeof raw === 'string' ? { raw: [raw] } : undefined },
   },

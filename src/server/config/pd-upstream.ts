@@ -62,7 +62,8 @@ export const pdUpstream: Upstream = {
   translations: {
     ...logTranslations,
     name: raw => raw === '' ? 'default' : undefined,
-    // PD's lease is the number of seconds until a dead leader is replaced. karst's bounds reads, and is unsafe if it is that long.
+    // In TiKV's PD, `lease` is the number of seconds until a dead leader is replaced. In karst it bounds local reads, and a value that
+    // large is unsafe.
     lease: raw => Number.isInteger(bareNumber(raw)) && bareNumber(raw)! >= 0 ? 'unused' : undefined,
     'schedule.max-merge-region-size': mergeSize,
     'schedule.max-pending-peer-count': zeroMeans(10_000),

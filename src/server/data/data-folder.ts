@@ -50,7 +50,7 @@ function isOwnLog(folder: string, name: string): boolean {
     const [top, ...below] = relative(realpathSync(folder), file).split(sep)
     if (name === top || (below.length === 0 && [`${top}.`, `${top}-`].some(rotated => name.startsWith(rotated)))) return true
     const path = join(folder, name)
-    // A link to a log folder on another volume.
+    // The entry may also be a link to a log folder on another volume.
     return existsSync(path) && `${file}${sep}`.startsWith(`${realpathSync(path)}${sep}`)
   })
 }

@@ -7,7 +7,7 @@ import { StartupError } from '../process/startup-error.js'
 const raftLogFile = /^(SECRET-KEY|\d{10})\.seg$/
 /** What `raft` and `db` may hold before the first start has finished. */
 const harmlessFile = /^(LOCK|SECRET-KEY\.tmp|lost\+found)$/
-/** karst writes its pid there. A crash can leave zeros. */
+/** The contents of karst's own LOCK file: a pid, or zeros after a crash. */
 const lockText = /^[\d\s\0]*$/
 const lockBytesMax = 4_096
 

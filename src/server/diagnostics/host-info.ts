@@ -14,7 +14,10 @@ type Counters = ReadonlyMap<string, readonly number[]>
 const sampleMs = 1_000
 /** A host with many containers has some hundred kernel parameters for each of their network devices. */
 const parametersMax = 10_000
-/** One at a time, a busy store would miss TiDB's limit of 10 s. Many more would delay the other users of the thread pool. */
+/**
+ * The number of kernel parameters read concurrently. One at a time, a busy store would miss TiDB's limit of 10 s. Many more would delay
+ * the other users of the thread pool.
+ */
 const parametersAtOnce = 32
 
 const item = (tp: string, name: string, pairs: Pairs): ServerInfoItem =>

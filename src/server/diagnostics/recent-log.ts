@@ -17,7 +17,7 @@ export class RecentLog {
       inner(node, level, event, fields)
       if (ranks[level] < ranks[lowest()]) return
       const line = formatLine(new Date().toISOString(), node, level, event, fields)
-      // A substring would keep the whole line alive.
+      // Copy the text, because a substring would keep the whole line alive.
       const kept = line.length > lineLengthMax ? Buffer.from(line).toString('utf8', 0, lineLengthMax) : line
       if (this.#lines.push(kept) > linesMax) this.#lines.shift()
     }

@@ -15,17 +15,17 @@ import { linesOf, logFiles, parseLine } from './log-lines.js'
 import type { RecentLog } from './recent-log.js'
 
 export interface DiagnosedNode {
-  /** undefined: its data is in memory. */
+  /** The node's data folder; undefined if its data is in memory. */
   readonly folder: string | undefined
   readonly adminHosts: readonly string[]
-  /** '': it logs elsewhere. */
+  /** The node's log file; '' if it logs elsewhere. */
   readonly logFile: () => string
   readonly recentLog: Pick<RecentLog, 'lines'>
 }
 
 export const diagnosticsLimits = { callsMax: 16, patternsMax: 64, patternLengthMax: 4_096 } as const
 const batchLength = 64 << 10
-/** A search leaves the event loop to others after this long. */
+/** A log search yields to the event loop after this long. */
 const sliceMs = 2
 const levels = { debug: LogLevel.Debug, info: LogLevel.Info, warn: LogLevel.Warn, error: LogLevel.Error } as const
 
@@ -83,7 +83,7 @@ async function searchLog(node: DiagnosedNode, request: SearchLogRequest, stream:
   // Slow requests are events of the ordinary log.
   const matches = await matcherOf(request.target === LogTarget.Slow ? [...request.patterns, ' request\\.slow '] : request.patterns)
   const [files, wanted] = [await logFiles(node.logFile()), new Set(request.levels)]
-  // A file's time can be coarser than that of its lines.
+  // Allow a margin, because a file's modification time can be coarser than the times of its lines.
   const paths = files.filter(({ modifiedMs }) => modifiedMs + 2_000 >= startMs).map(({ path }) => path)
   let [messages, length, sliceEndMs] = [[] as LogMessage[], 0, 0]
   for await (const line of files.length > 0 ? linesOf(paths) : node.recentLog.lines()) {

@@ -52,7 +52,7 @@ export class LatencyRecorder implements DiskTimes {
     return (request, respond, rpc) => { (this.isOn ? timed : handler)(request, respond, rpc) }
   }
 
-  // hot path: bench put, bench get
+  // Hot path: measure changes with bench put, bench get.
   #traced(name: RpcName, handler: RpcHandler<RpcName>): RpcHandler<RpcName> {
     const record = this.#timings.recorder(name)
     return (request, respond, rpc) => {
@@ -108,7 +108,7 @@ export class LatencyRecorder implements DiskTimes {
   }
 
   readonly answer: RpcHandler<'StoreVitals'> = ({ slowMax, slowWithinMs }, respond) => {
-    // One append is enough to point to the disk. More would displace the requests that waited for them.
+    // Keep only one slow append, which is enough to point to the disk. More would displace the requests that waited for them.
     const slow = [...this.#slow.within(slowWithinMs), ...worstOf(this.#slowAppends.within(slowWithinMs), 1)]
     respond(ok({
       storeId: this.#storeId(), uptimeMs: Math.round(this.#clock.monotonicMs() - this.#startedAtMs),

@@ -9,7 +9,7 @@ const apartMsMax = 0.5
  * The requests that share one trace, usually just one. Puts that wait for the same turn of a region pass the stages together, and a trace
  * for each would cost a tenth of their throughput. If they end up in several entries, the stages follow the one that advanced last.
  */
-// hot path: bench put, bench get
+// Hot path: measure changes with bench put, bench get.
 export class RequestGroup {
   readonly trace: RequestTrace
   /** A copy that holds the trace, because the gateway uses one context for several requests. */

@@ -128,7 +128,7 @@ export async function listenGrpc(address: string, protocols: Protocols): Promise
     accept(socket, protocols)
   })
   await new Promise<void>((resolve, reject) => {
-    // It stays, so that a failed accept (no free descriptor) does not end the process.
+    // The listener stays after startup, so that a failed accept (no free descriptor) does not end the process.
     server.on('error', reject)
     server.listen({ port: portOf(address), host: hostOf(address).replace(/^\[|\]$/g, ''), exclusive: true }, resolve)
   })

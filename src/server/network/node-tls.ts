@@ -47,7 +47,7 @@ export class NodeTls {
 
   /** Checks the files, and from then on watches them. Await it before the node listens. @throws StartupError('config') */
   async start(): Promise<void> {
-    // A check takes a handshake, so it cannot wait until a connection needs the files.
+    // Reload on a timer. Checking new files takes a TLS handshake, which is too slow to do when a connection needs them.
     this.#reloadTimer = setInterval(() => { void this.credentials.reload() }, reloadMs).unref()
     await this.#check(this.credentials.current).catch((error: unknown) => { throw startupErrorOf(error) })
   }

@@ -27,7 +27,7 @@ import type { NodeTls } from './node-tls.js'
 import { OpenSet } from './open-set.js'
 import type { LogSink } from '../process/logging.js'
 
-/** No client waits longer. */
+/** The timeout of UnsafeDestroyRange. No client waits longer. */
 const destroyTimeoutMs = 5 * 60_000
 /** The offset from a store's port to its default standard gRPC port. */
 const standardPortStep = 1_000
@@ -101,7 +101,10 @@ export class StoreGrpc {
     this.addresses.standard = advertised(standardGrpc.advertiseAddress, own)
   }
 
-  /** A default must not keep a store from starting: not this one, and not another on this host that is restarting. */
+  /**
+   * Listens on the default standard gRPC port. A taken default must not keep this store from starting, nor take the port of another store
+   * on this host that is restarting.
+   */
   async #listenByDefault(protocols: Protocols, stores: readonly StoreMeta[]): Promise<GrpcListener> {
     const { env, settings, address } = this.#host
     const [host, port] = [hostOf(settings.address), portOf(settings.address) + standardPortStep]
@@ -124,7 +127,7 @@ export class StoreGrpc {
       const { storeServices } = await import('../../gateway/kv/store-services.js')
       const bareKeys = bareKeysOf(this.view(port))
       const hidden = bareKeys === undefined ? bareKeysOf(this.view('standard')) : undefined
-      // A cluster of an earlier release has recorded no view. Its clients may have data in the keyspace of the V1 view.
+      // Hide the V1 view's keys only if the cluster has recorded a view. Clients of an earlier release may have data in that keyspace.
       const isHiding = (): boolean => this.recordedView !== undefined
       const destroyRange: StoreGrpcOptions['destroyRange'] = async (from, to) => {
         for (const range of hidden && isHiding() ? around(hidden, { start: from, end: to }) : [{ start: from, end: to }]) {

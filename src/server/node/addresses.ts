@@ -14,7 +14,7 @@ const [addr, statusAddr, grpcAddr, standardAddr] = ['server.addr', 'server.statu
 const addressKeys = [addr, statusAddr, grpcAddr, standardAddr, 'server.advertise-addr', 'server.advertise-status-addr',
   'server.advertise-standard-grpc-addr']
 const allSeries: readonly Series[] = ['address', 'grpc', 'standardGrpc', 'status']
-/** From the port of `server.addr` to the node's status port, and to the first store's. */
+/** The offsets from the port of `server.addr` to the node's status port, and to the first store's status port. */
 const steps = { nodeStatus: 20, storeStatus: 2_000 }
 const portMax = 65_535
 
@@ -33,7 +33,8 @@ function firstsOf(bases: Bases): Listeners {
   const [address = '', status = '', grpc = '', standard = ''] = [addr, statusAddr, grpcAddr, standardAddr].map(key => bases[key])
   return {
     address, grpc, status: status && `${hostOf(status)}:${plus(address, steps.storeStatus)}`,
-    // By default a store derives it from its own port, but any port plus 1000 may be taken.
+    // By default a store uses its own port plus 1000. If its own port is chosen at random, that one may be taken, so choose it at random
+    // too.
     standardGrpc: standard || (address !== '' && portOf(address) === 0 ? address : ''),
   }
 }
@@ -60,7 +61,8 @@ function kept(listener: string, before: string, first: string, count: number): s
   if (listener === '' || first === before) return listener
   if (first === '') return ''
   const offset = portOf(listener) - portOf(first)
-  // A store that took a sibling's port would be refused by PD, which still knows the sibling there.
+  // Keep a port that is still within the series. A store that took a sibling's port would be refused by PD, which still knows the sibling
+  // there.
   const keepsPort = portOf(first) === portOf(before) || portOf(first) === 0 || (offset >= 0 && offset < count)
   return keepsPort ? `${hostOf(first)}:${portOf(listener)}` : ''
 }

@@ -84,7 +84,7 @@ export class DataDirs {
       const folders = storesIn(path)
       this.#locks.push(LockFile.take(path, lockName))
       if (hasRecord(path)) throw new StartupError('dataDirInUse', `another node has just started in ${path}`)
-      // Fails if `karst store` still runs there.
+      // Take each store's lock briefly, which fails if `karst store` still runs there.
       for (const folder of folders) LockFile.take(join(path, folder)).release()
       const disk = randomId()
       this.#dirs.push({ path, disk, revision: undefined })
@@ -117,7 +117,7 @@ export class DataDirs {
     const failures: Error[] = []
     for (const dir of this.#dirs) {
       try {
-        // An empty mount point must stay empty.
+        // If the record has vanished, the disk is not mounted. Do not write into the empty mount point.
         if (dir.revision !== undefined && !hasRecord(dir.path)) throw new StartupError('dataDirMissing', `${dir.path} is not mounted`)
         writeFileDurably(join(dir.path, recordFile), recordText({ disk: dir.disk, revision, record }))
         dir.revision = revision

@@ -78,7 +78,7 @@ export class Layout {
       if (folder === undefined || isMissing(folder, store.storeId)) missing.push(store)
       else this.#identify(store, folder)
     }
-    // Only an operator takes a store offline, so that is the permission to run without it.
+    // A store whose folder is missing may be skipped only if PD has it offline, because only an operator takes a store offline.
     const cluster = missing.length > 0 ? await this.#options.pd.peek() : undefined
     const stateOf = ({ storeId }: StoreRecord): string | undefined =>
       cluster?.clusterId === this.record.clusterId ? cluster.stores.find(store => store.storeId === storeId)?.state : undefined
@@ -93,7 +93,10 @@ export class Layout {
     }
   }
 
-  /** The node may have crashed after a store got its id. A damaged STORE.json fails only that store, when it starts. */
+  /**
+   * Reads missing store ids from the folders, because the node may have crashed after a store got its id. A damaged STORE.json fails only
+   * that store, when it starts.
+   */
   #identify(store: StoreRecord, folder: string): void {
     try {
       checkStoreFolder(folder, store.storeId)
@@ -150,7 +153,7 @@ export class Layout {
     this.#saved = JSON.stringify(this.record = next)
   }
 
-  /** For facts that the next start can find out again. They take effect even if no disk can be written. */
+  /** Updates the record with facts that the next start could find out again. They take effect even if no disk can be written. */
   note(record: NodeRecord): void {
     try {
       this.save(this.record = record)
@@ -182,7 +185,10 @@ export class Layout {
     this.#options.failpoint?.('node.after-record')
   }
 
-  /** Every directory gets a record before any store is recorded, so a recorded store whose folder is absent has always lost it. */
+  /**
+   * Creates new stores. Every directory gets a record before any store is recorded, so a recorded store without a folder has always lost
+   * it.
+   */
   async #create(disks: readonly string[], cluster: Cluster): Promise<readonly StoreRecord[]> {
     let number = this.record.nextNumber - 1
     const planned = disks.map((disk): StoreRecord => {

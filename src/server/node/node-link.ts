@@ -50,7 +50,7 @@ export class NodeLink {
       })
     })
     const { nodePid, openFiles } = opened.start
-    // The node exited before the kernel was told.
+    // The node may have exited before the parent-death signal was set.
     if (process.ppid !== nodePid) process.kill(process.pid, 'SIGKILL')
     if (openFiles > 0) addon.limitOpenFiles(openFiles)
     setInterval(() => { if (logWaitsMs() < aliveMs) send({ kind: 'alive' }) }, aliveMs).unref()

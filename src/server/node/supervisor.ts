@@ -72,7 +72,7 @@ export class Supervisor implements NodeFace {
     const { config: { values }, log, secret, failpoints } = this.#options = options
     this.#log = (level, event, fields) => { log(this.name, level, event, fields) }
     const tls = tlsSettings(values)
-    // Each store checks the certificate against its own addresses.
+    // Check no host names here, because each store checks the certificate against its own addresses.
     this.#tls = tls && new NodeTls({ ...tls, hosts: { advertised: [], statusOnly: [] } }, this.#log)
     const pdAddresses = values.list('pd.endpoints')
     this.#pd = new NodePd({ name: this.name, log, secret, pdAddresses, tls: this.#tls?.credentials }, this.#abort.signal)
@@ -177,7 +177,7 @@ export class Supervisor implements NodeFace {
 
   #recordOf(number: number): StoreRecord | undefined { return this.#layout.record.stores.find(store => store.number === number) }
 
-  /** Stores that drain still use the machine. */
+  /** The number of stores that share the machine, including those that are draining. */
   get #sharers(): number { return Math.max(1, this.#count, this.#layout.usable.length) }
 
   #valuesOf(store: StoreRecord): StoreValues {
@@ -273,7 +273,7 @@ export class Supervisor implements NodeFace {
     this.#isDraining = true
     this.#pd.use(async pd => {
       while (changing().length > 0) {
-        // In turn, so that PD judges each store without those that are already offline.
+        // One store at a time, so that PD checks each removal without counting the stores that are already offline.
         for (const store of changing()) {
           const step = await drainStep(pd, this.#layout.record.clusterId, store)
             .catch((error: unknown): DrainStep => ({ kind: 'blocked', reason: `PD failed: ${(error as Error).message}` }))

@@ -146,7 +146,7 @@ export class UnsafeRecovery {
   }
 
   async #carryOut(steps: readonly RecoveryStep[], version: number): Promise<void> {
-    // Always the same store, because it refuses to fill a hole twice.
+    // Always fill holes on the same store, because a store refuses to fill a hole twice.
     const filler = this.#living.find(store => store.state === 'up') ?? this.#living[0]!
     for (let at = 0; at < steps.length && this.#options.isAborted?.() !== true; at += stepsAtOnce) {
       await Promise.all(steps.slice(at, at + stepsAtOnce).map(async ({ action, replica, losses }) => {

@@ -27,7 +27,7 @@ export function openLogOutput(file: string): LogOutput {
   if (file === '') return standardError ??= new LogOutput(nonBlockingStandardError(), false)
   try {
     mkdirSync(dirname(file), { recursive: true })
-    // A named pipe opens for writing only while it has a reader.
+    // Open a named pipe for reading too, because a write-only open fails while the pipe has no reader.
     const mode = statSync(file, { throwIfNoEntry: false })?.isFIFO() === true ? O_RDWR : O_WRONLY
     const fd = openSync(file, mode | O_APPEND | O_CREAT | O_NONBLOCK | O_NOCTTY)
     if (fstatSync(fd).isFile()) filePaths.add(realpathSync(file))

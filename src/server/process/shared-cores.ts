@@ -35,7 +35,8 @@ export class CoreContention {
     this.#before = now
     const isBusy = passed('runMs') >= shareMin.run * passed('wallMs')
     const isWaiting = passed('waitMs') >= shareMin.wait * passed('wallMs')
-    // The event loop must keep preempting this process's own scans and compactions.
+    // Cores do not count as shared while this process's own scans and compactions compete, because the event loop must keep preempting
+    // them.
     const ownThreadsMs = passed('processMs') - passed('runMs')
     const hasOwnRivals = ownThreadsMs > Math.max(passed('runMs'), shareMin.run * passed('wallMs'))
     this.#quietLooks = isBusy && isWaiting ? 0 : this.#quietLooks + 1

@@ -84,7 +84,7 @@ export function collectWhileBusy(collectedMsMax = collectedMsMaxDefault): void {
     if (isWanted !== isAsked) setFlagsFromString(`--incremental-marking-hard-trigger=${isWanted ? 1 : 0}`)
     isAsked = isWanted
   }
-  // Only a full collection runs finalizers.
+  // Detects full collections, because only they run finalizers.
   const sentinels = new FinalizationRegistry<undefined>(() => {
     collectedAtMs = performance.now()
     ask(false)

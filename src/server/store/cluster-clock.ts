@@ -43,14 +43,14 @@ export class ClusterClock implements TtlClock {
 
   get isConfirmed(): boolean { return this.#sorted.length > 0 }
 
-  // hot path: bench get, bench put
+  // Hot path: measure changes with bench get, bench put.
   nowMs(): number {
     const { clock } = this.#env
     const wallMs = clock.wallMs()
     const monotonicMs = clock.monotonicMs()
     const own = wallMs - monotonicMs
     if (this.#agrees(own)) return wallMs
-    // The readings may be out of date, as when all clocks were set together.
+    // The clocks disagree. Read them again, because the readings may be out of date, as when all clocks were set together.
     this.refresh()
     return Math.floor(this.#median(own, Math.floor) + monotonicMs)
   }

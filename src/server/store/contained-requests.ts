@@ -11,7 +11,7 @@ const readOnly: ReadonlySet<RpcName> = new Set<RpcName>([
 ])
 
 /** An exception in the handler, or in sending its response, fails this request and leaves the store running. */
-// hot path: bench get, bench put
+// Hot path: measure changes with bench get, bench put.
 export function containedHandler(env: Env, name: RpcName, handler: RpcHandler<RpcName>): RpcHandler<RpcName> {
   // Unsafe recovery rewrites Raft state: a store must not continue from half a step.
   if (name === 'Salvage') return handler

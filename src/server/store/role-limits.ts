@@ -18,10 +18,10 @@ const hasReservedKey = ({ key }: { readonly key: Uint8Array }): boolean => isRes
 const writesReserved: { readonly [N in RpcName]?: (request: Requests[N]) => boolean } = {
   RawPut: hasReservedKey, RawDelete: hasReservedKey, RawCas: hasReservedKey,
   RawBatchPut: ({ pairs }) => pairs.some(hasReservedKey), RawBatchDelete: ({ keys }) => keys.some(isReserved),
-  // No raw range leaves the keyspace of its start.
+  // A raw range never leaves the keyspace of its start key, so only that keyspace is checked.
   RawDeleteRange: ({ start, end }) => keyspaceOf(start) === metadataKeyspace
     && reservedPrefixes.some(prefix => compareBytes(start, prefixEnd(prefix)) < 0 && (end.length === 0 || compareBytes(prefix, end) < 0)),
-  // Transactional values share a column family with raw ones.
+  // Check transactional writes too, because their values share a column family with raw ones.
   KvPrewrite: ({ mutations }) => mutations.some(hasReservedKey), KvFlush: ({ mutations }) => mutations.some(hasReservedKey),
   KvPessimisticLock: ({ keys }) => keys.some(hasReservedKey),
 }
@@ -36,7 +36,10 @@ const tables: Readonly<Record<string, readonly RpcName[]>> = {
   ],
 }
 
-/** A single connection cannot fill these tables, because it runs fewer requests at a time. The connections of a certificate could. */
+/**
+ * Applies a quota per certificate to the tables of watches and transactional commands. A single connection cannot fill them, because it
+ * runs fewer requests at a time, but all connections of a certificate could.
+ */
 export function withRoleLimits(handlers: RpcHandlers, size = tableSize): RpcHandlers {
   const quotas = Object.entries(tables).map(([what, names]) => ({ what, names, quota: new Quota(size) }))
   const limited = (name: RpcName, handler: RpcHandler<RpcName>): RpcHandler<RpcName> => {

@@ -26,7 +26,10 @@ export class StoreTopology implements Topology {
   #barred: readonly StoreId[] = []
   #rules: { readonly digest: number; readonly layout: Layout | undefined } | undefined
   #isFetching = false
-  /** Most regions share their rules and stores, and a lost connection looks at all of them. Each heartbeat clears it. */
+  /**
+   * A cache of leader penalties, cleared at each heartbeat. Most regions share their rules and stores, and a lost connection queries all
+   * of them.
+   */
   readonly #penalties = new Map<string, ReadonlyMap<StoreId, number>>()
 
   constructor(pd: Pick<PdClient, 'getPlacement'>, paths: PeerPaths) {

@@ -15,7 +15,7 @@ const voterSets: readonly (readonly PeerRole[])[] = [['voter', 'incomingVoter'],
 /** Puts the plan's stores on fewer hosts. It adds no store, so the run costs the same. */
 export function withHosts(plan: ClusterPlan, random: SimRandom): ClusterPlan {
   if (plan.stores <= 3 || !random.chance(hostsShare)) return plan
-  // With placement rules, stores are dealt to three zones in turn, and a host must lie in one.
+  // With placement rules, stores are assigned to three zones round-robin, and all stores of a host must be in one zone.
   const count = plan.placement === undefined ? random.pick([3, plan.stores - 1])! : 3
   return { ...plan, hosts: { count, failMs: random.pick([3_000, 10_000])! } }
 }
@@ -43,7 +43,7 @@ export class Hosts {
 
   get areVotersApart(): boolean { return this.#scene.leaders().every(({ region }) => this.#sharedHost(region) === undefined) }
 
-  /** Call it once the voters are apart. */
+  /** Starts the host failures. Call it once each region's voters are on different hosts. */
   start(): void {
     this.#fromConfVer = Math.max(...this.#scene.leaders().map(({ region }) => region.epoch.confVer))
     this.#failLater()

@@ -61,7 +61,7 @@ export interface ClusterPlan {
 
 /** Stores that share hosts, as under `karst node`. */
 export interface HostPlan {
-  /** The number of hosts. Stores are dealt to them in turn. */
+  /** The number of hosts. Stores are assigned to them round-robin. */
   readonly count: number
   /** Mean ms between failures of a whole host. */
   readonly failMs: number

@@ -144,7 +144,8 @@ export class RegionAudit {
     if (known === undefined) {
       this.#contents.set(`${regionId}:${index}`, { hash, node })
     } else if (known.hash !== hash && this.#beforeIngest.has(`${regionId}:${parseInt(index)}`) && !index.endsWith(':ingested')) {
-      // The engine has all rows of an ingest before it has the applied index. That is one more state, never a mixture.
+      // An ingest's rows reach the engine before its applied index does, so a second state is valid at this index, but no mixture of the
+      // two.
       this.#onContents(node, region, `${index}:ingested`, hash)
     } else if (known.hash !== hash) {
       throw new OracleFailure('replicas are equal at every applied index', file,

@@ -363,11 +363,11 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
 
   onLogged(node: SimNode, event: string, level: LogLevel, fields?: LogFields): void {
     this.logged.set(event, (this.logged.get(event) ?? 0) + 1)
-    // The store would have it replaced, and so hide the bug that lost its rows.
+    // Fail on a replica that is marked damaged without a disk fault. PD would replace it, and so hide the bug that lost its rows.
     if (event === 'peer.damaged' && this.plan.diskFaults.rot + this.plan.diskFaults.log === 0) {
       this.#failure ??= new OracleFailure('no replica is damaged on a sound disk', file, node.name, this.oracles.safety.regionIds)
     }
-    // The store survives these by failing one request, which would hide the bug.
+    // Fail on contained exceptions. The store survives them by failing one request, which would hide the bug.
     if (event === 'request.exception' || event === 'store.bad-record') {
       this.#failure ??= new OracleFailure('no request fails by an exception or a bad record', file, `${node.name}: ${fields?.['reason']}`)
     }

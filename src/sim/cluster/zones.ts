@@ -13,7 +13,7 @@ import type { Scene } from './scene.js'
 
 const file = 'sim/cluster/zones.ts'
 const largeBytesMin = 64 << 10
-/** What an entry holds besides its value is far below this. */
+/** The largest value that fits into a Raft entry, with a generous margin for the entry's other contents. */
 const largeBytesMax = limits.entryBytesMax - 1_024
 const largeTimeoutMs = 40_000
 
@@ -32,9 +32,9 @@ export function withZones(plan: ClusterPlan, random: SimRandom): ClusterPlan {
     zoneEvents: {
       cutMs: random.pick([0, 4_000, 12_000])!, priorityMs: random.pick([0, 3_000])!, largeBytes: random.chance(0.35) ? large : 0,
     },
-    // A snapshot can be delegated only in a zone with two stores.
+    // Use more stores in some runs, because a snapshot can be delegated only in a zone with two stores.
     pds: random.chance(0.5) ? 3 : plan.pds, stores: random.chance(0.5) ? 5 : plan.stores,
-    // A few bytes for each round trip would never catch up.
+    // Raise the window and chunk sizes. With a few bytes per round trip, a distant replica would never catch up.
     store: { ...store, raftInflightMessagesMax: 256, snapshotChunkBytes: Math.max(store.snapshotChunkBytes, 2_000) },
     pd: { ...plan.pd, operatorTimeoutMs: 20_000 },
   }

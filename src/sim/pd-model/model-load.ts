@@ -17,9 +17,9 @@ export interface ModelClients {
   readonly rateMax?: number
 }
 
-/** In reads. They differ from PD's estimates, as real costs do. */
+/** The cost of a write in units of reads. It differs from PD's estimate on purpose, as real costs do. */
 const writeCost = { leader: 3, follower: 0.8 }
-/** A store with this share of its greatest load is busy for `share ** busyExponent` of the time, because its batches are smaller. */
+/** A store at a share of its maximum load is busy for `share ** busyExponent` of the time, because its batches are smaller. */
 const busyExponent = 0.6
 /** Bounds the model's own work. */
 const samplesMax = 2_000

@@ -231,7 +231,7 @@ export class Applier {
     this.#runs = []
   }
 
-  // hot path: bench put
+  // Hot path: measure changes with bench put.
   #hand(batch: Uint8Array, states: Iterable<ReplicaState>, runs: (() => void)[]): void {
     const { engine, guarded, diskTimes } = this.#ports
     const written = diskTimes?.onEngineWrite()

@@ -18,7 +18,7 @@ export class ApplyDeferral {
   constructor(node: RawNode) { this.#node = node }
 
   /** Call it after `message` has been stepped. @param isRead  a follower read is waiting */
-  // hot path: bench put
+  // Hot path: measure changes with bench put.
   onMessage({ type, entries }: Message, isRead: boolean): void {
     const node = this.#node
     if (type !== MessageType.Append || entries.length === 0 || isRead || node.role !== 'follower') return this.end()

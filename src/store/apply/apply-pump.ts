@@ -80,7 +80,7 @@ export class ApplyPump {
     return responses
   }
 
-  // hot path: bench put
+  // Hot path: measure changes with bench put.
   run(): void {
     this.#hasBacklog = false
     const { applier, env } = this.#shared

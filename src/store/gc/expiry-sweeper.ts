@@ -121,7 +121,7 @@ export class ExpirySweeper {
     if (isWorthRewriting(found)) this.#shared.engine.compact(Cf.Default, start, end)
     if (!peer.isLeader || found.freshBytes === 0) return undefined
     this.#sums.waiting += found.freshBytes
-    // Swept rows stay in the files, beside their tombstones, until a compaction.
+    // Estimate the expired rows that are not swept yet. Swept rows stay in the files, beside their tombstones, until a compaction.
     const unsweptRows = found.expiredRows - found.deletions
     if (!isLargeShare(found.freshBytes, found.bytes) && !isLargeShare(unsweptRows, found.rows)) return undefined
     const rowBytes = found.bytes / Math.max(1, found.rows)

@@ -12,7 +12,10 @@ import { Sample } from './sample.js'
 /** A region is compacted when a quarter of its bytes or rows is dead, and that amounts to 1/32 of the split size. */
 const deadShare = 4
 const splitShare = 32
-/** While the deleting goes on, only when large values or ranges have left half of its bytes dead, and a quarter of the split size. */
+/**
+ * The stricter threshold while deletes continue: large values or ranges must have left half of the region's bytes dead, and at least a
+ * quarter of the split size.
+ */
 const busyDeadShare = 2
 const busySplitShare = 4
 /** Sampled writes of each kind, per region and run. */
@@ -20,7 +23,7 @@ const samplesMax = 256
 /** Each measurement is an engine call on the event loop. The remaining regions wait for the next run. */
 const measurementsPerRun = 1_024
 const regionsPerRun = 256
-/** A put counts as freeing space if it is small and its key's older value is large. A key's size is only known to a block of 16 KiB. */
+/** A put counts as freeing space if it is small and its key's older value is large. Sizes are known only in blocks of 16 KiB. */
 const smallValueBytesMax = 16 << 10
 const largeValueBytesMin = 64 << 10
 
@@ -29,7 +32,7 @@ type Range = Pick<Region, 'startKey' | 'endKey'>
 interface Span {
   readonly cf: Cf
   readonly start: Uint8Array
-  /** undefined: only the key `start`. */
+  /** The end of the deleted range; undefined if only the key `start` was written. */
   readonly end?: Uint8Array
 }
 
@@ -55,13 +58,13 @@ class Dead {
 export class Reclaimer {
   readonly #dead = new WeakMap<Peer, Dead>()
   readonly #due = new Set<Peer>()
-  /** Ranges that a replica has given up: since the last run, and before it. */
+  /** The ranges that replicas have given up: those since the last run, and earlier ones, which are ready to compact. */
   readonly #clearing: Range[] = []
   #cleared: Range[] = []
 
   constructor(readonly engine: Engine, readonly config: { readonly regionSplitBytes: number }) {}
 
-  // hot path: bench put
+  // Hot path: measure changes with bench put.
   onApplied(peer: Peer, data: Uint8Array): void {
     let dead: Dead | undefined
     for (let at = entryHeaderBytes; at < data.length;) {
@@ -139,7 +142,7 @@ export class Reclaimer {
     const rows = isGoingOn ? 0 : tombstones + rangeRows
     if (bytes < least && rows === 0) return !isGoingOn
     const size = sizeOf(engine, region)
-    // `size.keys` counts a tombstone as a row, beside the one that it hides.
+    // The estimate `size.keys` counts both a tombstone and the row that it hides.
     const bytesByRows = size.bytes * rows / Math.max(1, rows, size.keys - tombstones)
     if (Math.max(bytes, bytesByRows) < Math.max(least, size.bytes / (isGoingOn ? busyDeadShare : deadShare))) return !isGoingOn
     if (!this.#compact(region)) return false

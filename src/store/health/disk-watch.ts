@@ -49,7 +49,10 @@ export class DiskWatch {
     const shown = this.#isOnlyLogFull ? this.#own?.raftLog : this.#own
     return { capacityBytes: shown?.capacityBytes ?? 0, availableBytes: shown?.availableBytes ?? 0 }
   }
-  /** The figures for PD and metrics. The reserve shrinks with the share of a disk, so that PD's thresholds stay where they are. */
+  /**
+   * The disk space reported to PD and in metrics. The reserve is scaled with the store's share of the disk, so that PD's thresholds are
+   * unchanged.
+   */
   get reported(): { readonly capacityBytes: number; readonly availableBytes: number; readonly reserveBytes: number } {
     const { space } = this
     const share = this.#isOnlyLogFull ? undefined : this.#own?.share

@@ -18,7 +18,7 @@ export class LatencyWatch {
 
   constructor(clock: Clock) { this.#clock = clock }
 
-  // hot path: bench put
+  // Hot path: measure changes with bench put.
   begin(): void { this.#begunAtMs.push(this.#clock.monotonicMs()) }
 
   /** Ends the oldest operation. @returns its duration in ms */

@@ -27,7 +27,7 @@ export function storeLoad({ asked, busy, syncLatency, applyLatency, isStopping }
   for (const { regionId, load, isLeader } of asked) if (isLeader && load !== undefined) flows.push({ regionId, ...load.flow })
   const sum = (of: (flow: RegionFlow) => number): number => flows.reduce((total, flow) => total + of(flow), 0)
   const [reads, writes, writtenBytes] = [sum(flow => flow.reads), sum(flow => flow.writes), sum(flow => flow.writtenBytes)]
-  // A region may stand out by its requests or by its bytes.
+  // A region's share of the store's load, by requests or by written bytes, whichever is larger.
   const shareOf = (flow: RegionFlow): number =>
     Math.max((flow.reads + flow.writes) / Math.max(1, reads + writes), flow.writtenBytes / Math.max(1, writtenBytes))
   const busiest = flows.filter(flow => shareOf(flow) > 0).sort((left, right) => shareOf(right) - shareOf(left)).slice(0, busiestMax)

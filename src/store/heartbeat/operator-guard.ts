@@ -41,7 +41,7 @@ export function validateMembers(peer: Peer, operator: Operator, isReady: IsReady
       if (subject === undefined || !votes(subject)) return undefined
       const rest = voters.filter(one => one !== subject)
       if (rest.length === 0) return 'it is the last copy'
-      // Rows that are damaged on the leader may be intact on that voter.
+      // A damaged leader must not remove a voter, which may have the only intact copy of its rows.
       if (peer.isDamaged && !isForced) return 'the leader is damaged, so other voters must stay'
       return isForced ? undefined : minorityText(rest, isReady)
     }

@@ -97,7 +97,10 @@ export class Operators {
     }
   }
 
-  /** PD may have been cut off together with the target's zone, and so not know yet that it is unstable. */
+  /**
+   * Whether to defer a leader transfer because its target is not stable. PD may not know that yet, if it was partitioned together with
+   * the target's zone.
+   */
   #isPremature({ node }: Peer, { storeId, peerId }: PeerRef): boolean {
     // A target that has not responded in this term may be the leader that was just lost.
     if (node.matchOf(peerId) === 0) return true

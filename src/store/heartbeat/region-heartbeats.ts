@@ -125,7 +125,7 @@ export class RegionHeartbeats {
     if (reported === undefined || reported.measuredAt === 'resized' || reported.visibleIndex !== peer.state?.visibleIndex) return undefined
     const { region, term, downPeers, pendingPeers, unknownOperator } = reported.beat
     if (region !== peer.region || term !== peer.node.term) return undefined
-    // PD tracks the progress of down, pending and non-voting peers.
+    // Always send heartbeats for a region with down, pending or non-voting peers, because PD tracks their progress.
     const isWatched = downPeers.length > 0 || pendingPeers.length > 0 || region.peers.some(one => one.role !== 'voter')
     const isBusy = (peer.load?.perSecond ?? 0) > this.#shared.config.splitRequestsMin / busyShare
     return isWatched || isBusy || unknownOperator || peer.hasUnknownOperator || hasDownPeers(peer, now) ? undefined : reported.beat

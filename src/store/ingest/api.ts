@@ -23,9 +23,9 @@ export interface FileUpload {
   convert(file: TikvFile, done: Done<TikvRange>): void
   /** Makes the file durable. One without rows is dropped. */
   seal(done: Done<StagedFile>): void
-  /** Keeps it from expiring. */
+  /** Restarts the upload's idle timeout. */
   touch(): void
-  /** Idempotent. */
+  /** Deletes the unfinished file. Idempotent. */
   discard(): void
 }
 
@@ -39,13 +39,13 @@ export interface PreparedIngest {
   cancel(): void
 }
 
-/** A store's bulk path (docs/design/ingest.md). */
+/** A store's interface for staging and ingesting SST files (docs/design/ingest.md). */
 export interface StoreIngests {
   open(fileId: Uint8Array, target: FileTarget): Result<FileUpload, ServerError>
   /** The expiry time of a raw row that gets this TTL now, in seconds since 1970. */
   expiryAfter(ttlSeconds: number): number
-  /** On the leader: makes sure that a majority has the files. */
+  /** On the leader: copies the files to a majority of the region's replicas. */
   prepare(context: RequestContext, fileIds: readonly Uint8Array[], done: Done<PreparedIngest>): void
-  /** The requests between stores. */
+  /** Handlers of the ingest requests that stores send to each other. */
   readonly handlers: Required<Pick<RpcHandlers, 'PrepareIngest' | 'ReadStagedFile' | 'RequestSnapshot'>>
 }

@@ -14,7 +14,7 @@ export interface Fetch {
   readonly target: FileTarget
   /** The stores to try, in order. */
   readonly sources: readonly StoreId[]
-  /** See `Uploads.open`. */
+  /** A committed entry needs the files, so only a full disk may reject them. */
   readonly isCommitted: boolean
 }
 

@@ -27,7 +27,7 @@ interface Job extends IngestEntry {
   readonly peer: Peer
   readonly state: ReplicaState
   readonly index: LogIndex
-  /** The rounds in which no replica could supply a file. */
+  /** The number of fetch rounds in which no replica could supply a file. */
   misses: number
   hasLoggedFailure: boolean
   isDone: boolean
@@ -102,7 +102,7 @@ export class IngestApply {
     if (!isCurrent(job)) return
     const { peer, names, state: { region } } = job
     const others = region.peers.filter(({ storeId }) => storeId !== shared.deps.storeId)
-    // A replica that is down costs a timeout, so the leader goes first.
+    // Try the leader first: it is known to be up, and a replica that is down costs a timeout.
     const sources = others.sort((left, right) => Number(right.peerId === peer.node.lead) - Number(left.peerId === peer.node.lead))
       .map(({ storeId }) => storeId)
     const target = { regionId: region.regionId, version: region.epoch.version }
@@ -127,7 +127,10 @@ export class IngestApply {
     return found.length === names.length ? found : undefined
   }
 
-  /** The entry is never skipped. Only a Raft snapshot from beyond it can replace it, and a leader cannot receive one. */
+  /**
+   * Handles a file that no replica can supply. The entry is never skipped: only a Raft snapshot from beyond it can replace it. A leader
+   * cannot receive a snapshot, so it transfers leadership.
+   */
   #onMissing(job: Job): void {
     const { shared, snapshots, takerOf, markDirty } = this.#ports
     if (job.misses++ === 0) {

@@ -4,14 +4,14 @@ import { ingestLimits } from './limits.js'
 /** Rate-limits the rows that a store stages (`import.max-bytes-per-sec`). Foreground requests and a compaction backlog lower the rate. */
 export class IngestPace {
   readonly #shared: StoreShared
-  /** When all bytes so far will have been paid for. */
+  /** The earliest time at which the rate limit admits more bytes. */
   #freeAtMs = -Infinity
   #sample = { atMs: -Infinity, work: 0 }
   #isBusy = false
 
   constructor(shared: StoreShared) { this.#shared = shared }
 
-  /** Call it about once a second. */
+  /** Updates the rate from the foreground load. Call it about once a second. */
   patrol(nowMs: number): void {
     const { counters: { writes, leaseReads, indexReads, replicaReads }, applier } = this.#shared
     const work = Math.max(writes, applier.entriesApplied) + leaseReads + indexReads + replicaReads

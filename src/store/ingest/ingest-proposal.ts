@@ -46,7 +46,7 @@ export class IngestProposal implements PreparedIngest {
   /** The replicas whose last attempt to get the files failed. */
   readonly #failed = new Map<PeerId, string>()
   #majorityAtMs: number | undefined
-  /** Set until the preparation has ended. */
+  /** The callback for the end of the preparation; undefined once it has run. */
   #onPrepared: Done<PreparedIngest> | undefined
   readonly files: readonly StagedFile[]
   readonly range: KeyRange
@@ -153,7 +153,7 @@ export class IngestProposal implements PreparedIngest {
       onSettled()
     }
     this.#ports.shared.guarded(() => {
-      // The preparation counted no replica if the feature was off.
+      // `#ready` is empty if the cluster lacked the ingest feature during the preparation. The rows then go through the Raft log.
       const refusal = this.#refusal()
         ?? (this.#ready.size === 0 ? this.#writePages(0, emptyBytes, settle, done) : this.#propose(settle, done))
       if (refusal === undefined) return
@@ -182,7 +182,7 @@ export class IngestProposal implements PreparedIngest {
       done(err(region.epoch.version === epoch.version ? changed : epochNotMatch(shared, region, epoch.version)))
     })
     if (!isProposed) return peer.dropReason()
-    // The expiry sweeper and raw range deletes rely on having seen every write since they read.
+    // Invalidate the expiry sweeper's watch and pending raw range deletes, which must have seen every write since their read.
     peer.watch = undefined
     peer.lastTxnIndex = index
     shared.env.failpoint('ingest.proposed')

@@ -29,7 +29,7 @@ export interface IngestPorts extends Pick<IngestApplyPorts, 'takerOf' | 'onInges
   readonly disk: DiskWatch
 }
 
-/** The entry point of a store's bulk path. */
+/** The entry point for staging and ingesting SST files on a store. */
 export class Ingests implements StoreIngests {
   readonly #ports: IngestPorts
   readonly #files: StagedFiles
@@ -56,7 +56,7 @@ export class Ingests implements StoreIngests {
     }
   }
 
-  /** Finds the files of the previous process. */
+  /** Finds the staged files that remain from before the restart. */
   start(): void { this.#files.load() }
 
   patrol(nowMs: number): void {
@@ -79,7 +79,7 @@ export class Ingests implements StoreIngests {
     const found = leaderFor(shared, context, wholeRegion)
     if (!found.ok) return done(found)
     const peer = found.value
-    // Until then it may not have applied an earlier leader's entry for the same files, or know whether the cluster has the feature.
+    // A new leader may not have applied an earlier leader's entry for the same files, or know yet whether the cluster has the feature.
     if (peer.knownTerm !== peer.node.term || shared.features === 0n) return done(err(busy('the leader has only just started')))
     const held = this.#find(context, fileIds)
     if (!held.ok) return done(held)

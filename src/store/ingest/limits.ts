@@ -12,7 +12,7 @@ export const ingestLimits = {
   pageTimeoutMs: 30_000,
   /** The pause before a failed fetch, preparation or ingest is tried again. */
   retryMs: 300,
-  /** Once a majority has the files, the leader waits this long for the other replicas that respond. */
+  /** Once a majority has the files, the leader waits this long for the remaining live replicas to get them. */
   stragglersMs: 2_000,
   /** How long an ingest is delayed while compaction is behind. */
   backlogMsMax: 5_000,

@@ -12,14 +12,14 @@ const labelVersion = 1
 export const encodeLabel = (id: Uint8Array, target: FileTarget): Uint8Array =>
   new ByteWriter('wide').uint(labelVersion).bytes(id).uint(target.regionId).uint(target.version).finish()
 
-/** A sealed file, and what keeps it. */
+/** A sealed staged file, and the state that decides when it may be removed. */
 export interface HeldFile {
   readonly file: StagedFile
   readonly id: Uint8Array
   readonly name: Uint8Array
   target: FileTarget
   touchedAtMs: number
-  /** A leader may propose it after this index, so an entry at or below it is not its last use. */
+  /** A leader may propose an ingest of the file after this log index, so an entry at or below the index is not the file's last use. */
   promisedAfter: number | undefined
   /** This replica has ingested it. */
   isSpent: boolean
@@ -95,7 +95,7 @@ export class StagedFiles {
     held.isSpent = true
     held.promisedAfter = undefined
     if (!isKept) this.#release(held)
-    // The client's own stream to this replica may have produced other contents than the leader's, such as other expiry times.
+    // Release other files with the same id. The client's upload to this replica may differ from the leader's, as in expiry times.
     for (const other of this.#byName.values()) {
       if (other !== held && other.promisedAfter === undefined && !other.isSpent && equalBytes(other.id, held.id)) this.#release(other)
     }
@@ -114,8 +114,8 @@ export class StagedFiles {
     const peer = peers.get(held.target.regionId)
     if (peer?.state === undefined) return isIdle
     if (peer.state.region.epoch.version > held.target.version) return true
-    // Time alone removes nothing that the log may need: an entry that only another replica has may still be committed, until this one
-    // has applied an entry of the current term, and its log as it was when the file expired.
+    // A timeout alone never removes a file that the log may need. An entry that only another replica has may still be committed, so wait
+    // until this replica has applied an entry of the current term, and all entries that it had when the file expired.
     if (!isIdle || peer.state.appliedTerm !== peer.node.term) return false
     const { lastIndex } = peer.node
     return peer.state.appliedIndex >= Math.min(held.expiredAt ??= lastIndex, lastIndex)

@@ -16,7 +16,7 @@ interface Open {
   touchedAtMs: number
 }
 
-/** The client has to start the file again, so the backoff is too long for the gateway to repeat the request. */
+/** A ServerIsBusy error whose backoff is too long for the gateway to retry by itself, because the client has to restart the file. */
 const later = (reason: string): ServerError => busy(reason, 3_000)
 const gone = later('the file was idle for too long, or an earlier write to it failed: write it again')
 
@@ -36,7 +36,7 @@ export class Uploads {
   }
 
   get count(): number { return this.#open.size }
-  /** Of open and sealed files. */
+  /** The total size of the open and sealed files. */
   get bytes(): number { return [...this.#open].reduce((sum, { bytes }) => sum + bytes, this.#files.bytes) }
 
   /** @param isCommitted  a committed entry needs the file, so only a full disk refuses it */
@@ -53,7 +53,7 @@ export class Uploads {
     }
     const step = <T>(done: Done<never>, start: (finish: FileDone<T>) => void, then: (value: T) => void): void => {
       if (!upload.isOpen) return done(err(gone))
-      // It is not idle while it waits for the disk or for the rate limit.
+      // Suspend the upload's idle timeout while it waits for the disk or for the rate limit.
       open.touchedAtMs = Infinity
       start(result => { this.#shared.guarded(() => { if (result.ok) then(result.value); else fail(done, this.#errorOf(result.error)) }) })
     }
@@ -81,7 +81,7 @@ export class Uploads {
       },
       seal: done => {
         step(done, (finish: Parameters<typeof writer.seal>[1]) => { writer.seal(label, finish) }, file => {
-          // The size of converted rows is known only now.
+          // The size of converted rows is known only now, so check the disk space for the bytes that were not counted yet.
           const unpaid = file.bytes - open.bytes
           const error = !all.delete(open) ? gone : unpaid > 0 ? this.#spaceRefusal(file.bytes) : undefined
           env.failpoint('ingest.staged')

@@ -27,7 +27,7 @@ export class Removals {
   constructor(log: RaftLog) { this.#log = log }
 
   /** Returns `message`, with its commit index lowered if it would reveal the receiver's removal. */
-  // hot path: bench put
+  // Hot path: measure changes with bench put.
   withheld(peer: Sender, message: Message): Message {
     const applied = peer.state?.appliedIndex ?? logIndex(0)
     // A leader that has just stepped down has reset pendingConfIndex, but may still have messages to send.

@@ -73,7 +73,8 @@ export function mergeOutcome({ epoch }: Merging, source: RegionId, { region, mer
   if (hasTaken(merge, source)) return 'taken'
   const { confVer, version } = region.epoch
   if (confVer <= epoch.confVer && version <= epoch.version) return 'open'
-  // The list is ordered by version and loses its oldest entries. Had the source been taken, it would follow all entries up to its epoch.
+  // The merge history is ordered by version and drops its oldest entries. If it reaches back to the attempt's epoch and does not list the
+  // source, the merge did not happen.
   return Math.min(merge.takenSince, merge.taken[0]?.version ?? Infinity) <= epoch.version ? 'void' : 'unknown'
 }
 

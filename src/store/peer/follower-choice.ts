@@ -4,7 +4,7 @@ import type { Region } from '../../common/region.js'
 /** How a leader has divided its voting followers; see LazyFollowers. */
 export interface FollowerChoice {
   readonly region: Region
-  /** The store's count of demotions when the choice was made. */
+  /** The store's demotion counter when the choice was made. A later demotion invalidates the choice. */
   readonly demotions: number
   /** The followers that get entries at once. With the leader they form a quorum. */
   readonly eager: readonly PeerId[]

@@ -53,7 +53,10 @@ export class Hibernation {
 
   // --- leaders ------------------------------------------------------------------------------------------------------
 
-  /** After each tick of a replica. While elections wait, heartbeats would take their time: groups sleep sooner. */
+  /**
+   * Decides after each tick whether a leader proposes to hibernate. While elections are queued, groups hibernate sooner, so that their
+   * heartbeats do not delay the elections.
+   */
   look(peer: Peer, nowMs: number): void {
     const { config, elections } = this.#shared
     const isReady = peer.idleMs(nowMs) * (elections.waiting > 0 ? 5 : 1) > config.hibernateAfterMs && this.#isSettled(peer)
@@ -82,7 +85,7 @@ export class Hibernation {
     this.#wake(peer)
     const { leaderRef: leader, isLeader, peerId, node } = peer
     if (message.type !== MessageType.PreVote || isLeader || leader === undefined) return
-    // Perhaps only the candidate has lost the leader. Any message wakes the leader, whose heartbeats then keep this vote guarded.
+    // Perhaps only the candidate has lost its connection to the leader. Wake the leader, whose heartbeats then renew the vote guard.
     const { links } = this.#shared.deps
     links.send(leader.storeId, peer.envelope(draft(MessageType.HeartbeatResponse, peerId, leader.peerId, node.term), leader))
     links.flush()

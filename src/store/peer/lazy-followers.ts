@@ -20,7 +20,7 @@ export class LazyFollowers {
   readonly #shared: StoreShared
   readonly #markDirty: (peer: Peer) => void
   readonly #withholding: Peer[] = []
-  /** For each store that was overtaken, the number of its last demotion. */
+  /** For each store that was demoted to a lazy follower, the sequence number of its last demotion. */
   readonly #demoted = new Map<StoreId, number>()
   readonly #overtaken = new Map<StoreId, { readonly interval: number; readonly inARow: number }>()
   #intervals = 0
@@ -32,7 +32,7 @@ export class LazyFollowers {
   }
 
   /** Call it before the peer's queue is proposed. */
-  // hot path: bench targets put-100
+  // Hot path: measure changes with bench targets put-100.
   beforeProposing(peer: Peer): void {
     const { node, region, queue } = peer
     const { lazyAppendMs } = this.#shared.config
@@ -62,7 +62,7 @@ export class LazyFollowers {
     if (type !== MessageType.AppendResponse || followers === undefined || !followers.lazy.includes(from)) return
     const { counters } = this.#shared
     if (reject || !isLeader || term !== node.term || !node.defersCommits || followers.demotions !== counters.followersDemoted) return
-    // Only withheld entries count. Later ones went to all followers at once, and some follower has to be last.
+    // Compare only withheld entries. Later ones were sent to all followers at once, so being last with them says nothing.
     const withheld = Math.min(index, followers.releasedIndex)
     const overtaken = followers.region.peers.find(({ peerId }) => followers.eager.includes(peerId) && node.matchOf(peerId) < withheld)
     if (overtaken === undefined) return
@@ -82,7 +82,10 @@ export class LazyFollowers {
     }
   }
 
-  /** Stores that were never overtaken come first: the nearest, and among equals the next id after ours, so that each has a share. */
+  /**
+   * Chooses the followers that get entries at once. Stores that were never demoted come first, then the nearest, then the next store id
+   * after the local one, which spreads the load.
+   */
   #choose(peer: Peer, region: Region): FollowerChoice {
     const { deps: { storeId: own }, counters, neighbours } = this.#shared
     const demotion = (storeId: StoreId): number => this.#demoted.get(storeId) ?? 0

@@ -23,7 +23,7 @@ export class LeaderChoice {
   constructor(shared: Holder) { this.#shared = shared }
 
   /**
-   * Stores that PD keeps leaders off come last, and the placement rules order the rest.
+   * Orders replicas as leader candidates by the placement rules. Stores that PD bars from leading come last.
    * @param peers  the region's replicas, as they will be after any membership change that is under way
    */
   byPlacement({ region }: Replica, peers: readonly PeerRef[] = region?.peers ?? []): PeerOrder {
@@ -35,8 +35,8 @@ export class LeaderChoice {
   }
 
   /**
-   * By placement, then other nodes before this one, then by the stability of the connection, then by distance: the clients are probably
-   * near the present leader.
+   * Orders replicas as leader candidates: by placement, then other nodes before this one, then by the stability of the connection, then
+   * by distance, because the clients are probably near the present leader.
    */
   order(peer: Replica, peers?: readonly PeerRef[]): PeerOrder {
     const { neighbours, deps: { topology } } = this.#shared
@@ -47,7 +47,7 @@ export class LeaderChoice {
       || compareDistances(neighbours.rttMs(left.storeId), neighbours.rttMs(right.storeId))
   }
 
-  /** Whether a voter other than the lost leader should rather win the election. */
+  /** Whether the placement rules prefer another available voter, apart from the lost leader, to win the election. */
   yields(peer: Replica): boolean {
     const { region, node, self } = peer
     const byPlacement = this.byPlacement(peer)
@@ -55,7 +55,7 @@ export class LeaderChoice {
       keepsVote(one) && one.peerId !== node.lead && byPlacement(one, self) < 0 && !this.#shared.neighbours.isFailing(one.storeId)) === true
   }
 
-  /** See Whereabouts. Within one data center it is 0, and looks at no region. */
+  /** Implements `Locality.roundTripTicks`. Within one data center it returns 0 without examining the region. */
   roundTripTicks(peer: Replica): number {
     const { neighbours, config: { tickMs } } = this.#shared
     if (neighbours.farthestMs < tickMs / 4) return 0

@@ -6,7 +6,7 @@ import { storeLimits } from '../config.js'
 export class LeaderPace {
   readonly #driver: Driver
   readonly #config: StoreConfig
-  /** The index as of the last tick. */
+  /** The last log index and the commit index as of the previous tick. */
   #seenIndex = 0
   #seenCommit = 0
   #tickedAtMs = -Infinity
@@ -44,7 +44,7 @@ export class LeaderPace {
     this.#seenIndex = node.lastIndex
     this.#seenCommit = node.committed
     const { heartbeatTicks, leaseTicks, tickMs } = this.#config
-    // The longer interval still keeps the voters from granting votes to others.
+    // The longer heartbeat interval is still short enough to keep the voters' vote guards active.
     node.setHeartbeatTicks(this.#isQuiet || isStreaming ? Math.max(heartbeatTicks, leaseTicks - 2) : heartbeatTicks)
     if (isRead && node.leadTransferee === 0) driver.keepLease(tickMs)
   }

@@ -58,7 +58,7 @@ export class Neighbours {
     this.farthestMs = Math.max(this.farthestMs, one.rttMs)
   }
 
-  /** A single restart within the zone delays nothing. */
+  /** Records a lost connection. For a store in the same zone, a single restart does not delay leader transfers to it. */
   onLinkDown(id: StoreId): void { this.#known.get(id)?.stability.failed(this.#nowMs, this.isInOtherZone(id) ? undefined : 0) }
 
   /**

@@ -438,7 +438,7 @@ export class Peer implements Locality {
   }
 
   /** Steps a steady message from a member, with fewer checks. @returns false if it needs `step` instead, and had no effect */
-  // hot path: bench targets put-100
+  // Hot path: measure changes with bench targets put-100.
   stepSteady({ from, message }: RaftEnvelope, nowMs: number): boolean {
     if (this.isAsleep || this.#member(message.from)?.storeId !== from.storeId || !this.node.receiveSteady(message)) return false
     this.heardFrom.set(message.from, nowMs)

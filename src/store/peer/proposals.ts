@@ -42,7 +42,7 @@ interface Pending extends Proposal {
   isAnswered: boolean
 }
 
-/** Small, because an idle region keeps its last entry in the log's cache until the log is truncated. */
+/** The slab is small, because an idle region keeps its last entry, and so the slab, in the log's cache until the log is truncated. */
 const slab = new ByteSlab(4 << 10)
 const none: readonly Uint8Array[] = []
 const stale: Result<never, ServerError> = err({ kind: 'StaleCommand' })

@@ -18,7 +18,7 @@ export interface ViewSource {
 }
 
 /** One request's view of a replica. */
-// hot path: bench get
+// Hot path: measure changes with bench get.
 export class PeerView implements RegionView {
   readonly #source: ViewSource
   readonly #peer: Peer

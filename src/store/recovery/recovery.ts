@@ -37,7 +37,7 @@ export interface Recovered {
   readonly entriesReplayed: number
 }
 
-/** A record of a newer release stops the start. Treated as damage, its replica would be deleted. */
+/** A record in a newer release's format is not damage: it aborts startup. Treating it as damage would delete its replica. */
 const isDamage = (error: unknown): boolean => isUnreadable(error) && !(error instanceof NewerFormatError)
 
 /**
@@ -287,7 +287,7 @@ export class Recovery {
         if (this.#states.get(id) !== state) return true
         const source = takes(state, entry) ? this.#bring(decodeCommitMerge(entry.data), open) : undefined
         if (source === 'wait') return false
-        // The running peer applies it. Only client writes can have been applied after it (IngestApply).
+        // Stop before an ingest, which the running peer applies. Only client writes can have been applied after it (IngestApply).
         if (takesIngest(state, entry)) return true
         if (!this.#apply(state, entry, open, source)) return true
       }

@@ -10,16 +10,16 @@ import { storeLimits } from '../config.js'
 import type { Peer } from '../peer/peer.js'
 import type { StoreShared } from '../shared.js'
 
-/** A transfer in the name of the region's leader. */
+/** A snapshot transfer that this replica performs on behalf of the region's leader. */
 export interface Delegation {
   readonly leader: PeerRef
   readonly hasLeisure: boolean
-  /** Why the transfer must not go on. */
+  /** Returns the reason to abort the transfer, or undefined to continue. */
   readonly lapse: () => string | undefined
   readonly done: (failure: string | undefined, refusal: ServerError | undefined, sentBytes: number) => void
 }
 
-/** See SnapshotSender. */
+/** The methods of SnapshotSender that the delegate uses. */
 interface Sender {
   make(peer: Peer, requestIndex: LogIndex, to: NodeId): RaftSnapshot | 'temporarilyUnavailable'
   send(peer: Peer, message: Message, delegation: Delegation): void
@@ -46,7 +46,7 @@ const catchUpMsMax = 3_000
 const unpolledMsMax = 10_000
 const tasksMax = 1_024
 
-/** Tells the recipient's ServerIsBusy from that of a delegate which is starting. */
+/** Distinguishes a ServerIsBusy of the snapshot's recipient from that of a delegate that is still starting. */
 const recipientIsBusy = 'the recipient of the snapshot is busy'
 
 const declined = (reason: string): Outcome => err({ kind: 'InvalidArgument', reason })

@@ -12,12 +12,12 @@ import type { Peer } from '../peer/peer.js'
 import type { StoreShared } from '../shared.js'
 import { isRecipientsRefusal } from './snapshot-delegate.js'
 
-/** The leader's own transfer, which has not started. */
+/** The leader's own snapshot transfer, which starts only if the delegate fails. */
 export interface StandbyJob {
   readonly isOver: boolean
   start(): void
   onDelegateProgress(bytes: number): void
-  /** @param refusal  the recipient's, if it did not take the snapshot */
+  /** @param refusal  the recipient's error, if it rejected the snapshot */
   onDelegateEnded(refusal: ServerError | undefined): void
 }
 

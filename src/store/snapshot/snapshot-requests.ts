@@ -33,7 +33,7 @@ export class SnapshotRequests {
   get #nowMs(): number { return this.#shared.env.clock.monotonicMs() }
 
   /** Sees every Raft message. @returns false if it must be dropped */
-  // hot path: bench put
+  // Hot path: measure changes with bench put.
   admits({ regionId, message: { type, commit, to } }: RaftEnvelope): boolean {
     if (this.#paused.size === 0 && type !== MessageType.Heartbeat) return true
     const peer = this.#shared.peers.get(regionId)

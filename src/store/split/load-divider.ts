@@ -7,7 +7,7 @@ import { loadSharesMax, loadSplitSecondsMax } from '../../wire/schedule-messages
 const candidates = { enough: 512, max: 2_048, secondsMax: 2 }
 /** Counting ends when the smallest part has `perPart` requests, which puts its size within a few percent. */
 const counting = { perPart: 1_500, secondsMin: 2, requestsMin: 50 }
-/** A part must get this much of the load that was requested for it. */
+/** A split key is used only if each part gets at least this share of the load that was requested for it. */
 const partShareMin = 0.5
 
 /**

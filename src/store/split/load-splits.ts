@@ -32,7 +32,7 @@ export class LoadSplits {
     this.#splits = splits
   }
 
-  // hot path: bench get, bench put
+  // Hot path: measure changes with bench get, bench put.
   /** Counts a request that this leader serves. @param range  borrowed @param writtenBytes  0 for a read */
   count(peer: Peer, range: KeyRange, writtenBytes = 0): void {
     let { load } = peer
@@ -103,7 +103,7 @@ export class LoadSplits {
     return key !== undefined && regionContains(region, key) ? key : undefined
   }
 
-  /** In a stream the next append carries the commit index, which halves the messages of an entry. */
+  /** Under a stream of writes, followers learn the commit index from the next append, which halves the messages per entry. */
   #paceCommits(peer: Peer): void {
     peer.node.deferCommits(peer.isLeader && !peer.isChanging && peer.load?.isStreaming(this.#regionWritesMin) === true)
   }
@@ -113,7 +113,7 @@ export class LoadSplits {
     const key = region && this.#boundaryIn(region, sampled)
     if (key === undefined || region === undefined || !peer.isLeader) return
     const perSecond = peer.load?.perSecond
-    // Reads of absent keys would otherwise create empty regions without end.
+    // Split only if both sides have rows. Reads of absent keys would otherwise create an unlimited number of empty regions.
     this.#ifAnyRow(region.startKey, key, () => {
       this.#ifAnyRow(key, region.endKey, () => {
         if (peer.isRemoved || !peer.isLeader || peer.region !== region) return

@@ -31,7 +31,7 @@ export class RegionLoad {
   #marks: (Flow & { readonly atMs: number; readonly version: number })[] = []
   flow: Flow = { reads: 0, writes: 0, writtenBytes: 0 }
 
-  // hot path: bench get, bench put
+  // Hot path: measure changes with bench get, bench put.
   /** @param key  the request's key, or the start of its range; borrowed */
   count(key: Uint8Array, random: Random, writtenBytes = 0): void {
     if (writtenBytes === 0) this.#total.reads++
@@ -69,7 +69,7 @@ export class RegionLoad {
     this.#hotSeconds = 0
     const border = fairBorder(this.#keys.splice(0))
     if (border === undefined) return undefined
-    // A load that moves through the keys in order has already passed the border, so a split would not divide it.
+    // Do not split if the current samples all fall on one side, as they do for a sequential load that has passed the split key.
     const below = sampled.filter(key => compareBytes(key, border) < 0).length
     return below > 0 && below < sampled.length ? border : undefined
   }

@@ -36,7 +36,7 @@ interface Ports<Peer> {
 export class CompactionBacklog<Peer> {
   readonly #ports: Ports<Peer>
   #level = 0
-  /** When the bytes proposed so far are paid for, at the current rate. */
+  /** The earliest time at which the current rate limit admits more proposals. */
   #paidAtMs = -Infinity
   #isPausing = false
   readonly #waiting = new Set<Peer>()
@@ -49,7 +49,7 @@ export class CompactionBacklog<Peer> {
 
   /** The backlog level: from 0, while compaction keeps up, to 1, where RocksDB stalls or writes are rejected. */
   get level(): number { return this.#level }
-  /** Bulk input should wait. */
+  /** Whether compaction is behind, so that ingests and snapshots should wait. */
   get isBehind(): boolean { return this.#level > 0 }
 
   update({ level0Files = 0, pendingCompactionBytes }: Pick<EngineStats, 'level0Files' | 'pendingCompactionBytes'>): void {
@@ -89,7 +89,7 @@ export class CompactionBacklog<Peer> {
     })
   }
 
-  /** Call it last, for a Raft snapshot that the store would otherwise accept. */
+  /** The error that rejects a Raft snapshot while compaction is behind. Call it last, for a snapshot that passed all other checks. */
   snapshotRefusal(): ServerError | undefined {
     const nowMs = this.#ports.clock.monotonicMs()
     if (this.isBehind && nowMs - this.#snapshotAtMs < backlogLimits.snapshotGapMs) {

@@ -12,7 +12,7 @@ export function failWrites(writes: readonly QueuedWrite[], error: ServerError, l
 }
 
 /** Fails the writes that were decided on an outdated view of the region. @returns the others, in the same array */
-// hot path: bench put
+// Hot path: measure changes with bench put.
 export function withoutStale(leader: Leader, writes: QueuedWrite[], ledger: WriteLedger, answers: (() => void)[]): QueuedWrite[] {
   const region = leader.region!
   let kept = 0

@@ -13,13 +13,17 @@ export type NodeRole = Hello['role']
 
 interface Rule<N extends RpcName> {
   readonly roles: readonly NodeRole[]
-  /** A client must be on this machine, or under TLS have the role admin; the other roles have proved the cluster secret. */
+  /**
+   * An administrative request. A client must be on this machine, or under TLS have the role admin. Nodes have proved the cluster secret.
+   */
   readonly isAdmin?: true
   /** Checks that a store sends the request only on its own behalf. @returns the reason to reject it */
   readonly refuses?: (request: Requests[N], nodeId: number, role: NodeRole) => string | undefined
 }
 
-/** Reads, data, and what TiKV's clients ask for in their ordinary work: splits, scatter, safe points. */
+/**
+ * Requests that any connection may send: reads, data, and what TiKV's clients need routinely, such as splits, scatter and safe points.
+ */
 const anyRole = 'anybody'
 const admins = { roles: ['store', 'pd', 'client'], isAdmin: true } as const
 const stores = { roles: ['store'] } as const

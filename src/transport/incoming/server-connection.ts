@@ -41,7 +41,7 @@ const requestKindMin = 16
  * One accepted connection. After the handshake it receives requests and Raft messages, and sends the responses of each
  * event-loop iteration as one message. `Turns` decides when and how much of its input is served.
  */
-// hot path: bench/micro/transport.ts
+// Hot path: measure changes with bench/micro/transport.ts.
 export class ServerConnection implements ConnectionHandler, Schedulable, Unfinished {
   readonly #parts: ServerParts<ServerConnection>
   readonly #connection: Connection
@@ -117,7 +117,7 @@ export class ServerConnection implements ConnectionHandler, Schedulable, Unfinis
     const waiting = this.#inbox.bytes
     if (waiting === 0 || this.#isClosed) return
     if (waiting > transportLimits.inboxPauseBytes && !this.isPeer) this.#pause(true)
-    // An admin's connection is paused instead.
+    // An admin's connection is exempt from this budget: the server pauses it instead of closing it.
     const isOverBudget = held.inboxBytes > budgets.inboxBytesMax && this.#caller.identity?.role !== 'admin'
     if (waiting > transportLimits.inboxBytesMax || (isOverBudget && waiting > transportLimits.messageBytesSoft)) {
       counters.add('transport_overrun_connections_total')

@@ -47,7 +47,7 @@ export interface ServerParts<C extends Schedulable> {
   readonly awaitRest: () => void
   /** Requests a check of the connections once a second. */
   readonly watch: () => void
-  /** A response was refused for lack of memory: connections that do not read are to be closed. */
+  /** Called when a response was refused for lack of memory, so that the server closes connections that are not reading. */
   readonly needMemory: () => void
   /** Called when a response was written, so that flush() runs at the end of the event-loop iteration. */
   readonly onDirty: (connection: C) => void

@@ -8,7 +8,7 @@ const gapMsMin = 0.25
  * ended early would split its writes over two Raft entries, each with its own messages and sync, and make the machine busier
  * still. The CPU time is read only after a long gap.
  */
-// hot path: bench put
+// Hot path: measure changes with bench put.
 export class WorkClock {
   readonly #clock: Clock
   #atMs = -Infinity

@@ -5,7 +5,7 @@ import type { ServerParts } from '../incoming/server-parts.js'
 type Budgets = Pick<ServerParts<never>, 'responseMemory' | 'requests' | 'needMemory'>
 
 /** One connection's part of the server's memory for requests and responses. */
-// hot path: bench/micro/transport.ts
+// Hot path: measure changes with bench/micro/transport.ts.
 export class ConnectionMemory {
   readonly #budgets: Budgets
   /** Set when the client is known. Until then it can make no request. */
@@ -36,7 +36,7 @@ export class ConnectionMemory {
     return this.#requests?.allows(frameBytes) === false ? 'too many bytes of requests in flight' : undefined
   }
 
-  /** Whether a response must go without its values. @param bytes  of those for which nothing was reserved */
+  /** Whether a response must be replaced by an error for lack of memory. @param bytes  the size of its values that have no reservation */
   isOutOfMemory(bytes: number): boolean {
     if (this.unreadBytes > 2 * transportLimits.unreadBytesBusy) return true
     if (bytes <= transportLimits.unreadBytesBusyWhenFull || !this.#budgets.responseMemory.isOverrun(this.#responses)) return false

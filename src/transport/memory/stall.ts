@@ -17,7 +17,7 @@ export class Stall {
   /** Call it once per check interval. @returns the length of the stall in ms */
   look(sentBytes: number, unreadBytes: number): number {
     const [takenBytes, reportedBytes] = [sentBytes - unreadBytes, Math.min(this.reportedBytes, sentBytes)]
-    // The two advance separately, because the kernel takes far more than the client has read.
+    // Add both measures of progress. They advance separately, because the kernel accepts far more than the client has read.
     const readBytes = takenBytes + reportedBytes
     const lostMs = transportLimits.tickMs - msAtMinimumRate(readBytes - this.#readBytes)
     this.#behindMs = unreadBytes === 0 ? 0 : Math.max(0, this.#behindMs + lostMs)

@@ -10,7 +10,7 @@ const keptBytesMax = 3 << 20
  * The response buffers that all connections of a server share. A connection holds one only from its first response in an
  * event-loop iteration until the flush, so idle connections hold none.
  */
-// hot path: bench put, bench get
+// Hot path: measure changes with bench put, bench get.
 export class WriterPool {
   readonly #idle: FrameWriter[] = []
   #idleBytes = 0

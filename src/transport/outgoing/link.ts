@@ -195,7 +195,7 @@ export class Link implements ConnectionHandler {
     const nowMs = this.#env.clock.monotonicMs()
     if ((flags & ReceiptFlag.Replicating) !== 0) this.progressAtMs = nowMs
     if (this.#isBacklogged() && ++this.#lateReceipts >= lateReceiptsMin) this.#path.markSlow(nowMs)
-    // A forwarding node sends empty receipts even if the target knows none.
+    // A relaying node sends empty receipts even if the target does not support segments.
     const isValid = this.segments?.onReceipt(count) ?? count === 0
     return isValid ? undefined : { kind: 'BadBody', path: `Receipt: ${count} segments were not sent` }
   }

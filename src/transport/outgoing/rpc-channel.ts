@@ -67,7 +67,7 @@ const answered = (): void => {}
  * afterwards, and a call that fails while it waits for a connection was certainly not executed. On a path that needs pacing, a large
  * request is sent in segments, which later calls overtake. It too was not executed unless its last segment was sent.
  */
-// hot path: bench/micro/transport.ts
+// Hot path: measure changes with bench/micro/transport.ts.
 class Channel implements RpcChannel, LinkOwner {
   readonly address: string
   onSilent: (() => void) | undefined
@@ -374,7 +374,7 @@ class Channel implements RpcChannel, LinkOwner {
     const movedAtMs = Math.max(link.progressAtMs, call.sinceMs, call.outgoing === undefined ? -Infinity : link.segments!.movedAtMs)
     this.#postpone(call, movedAtMs + call.timeoutMs + this.#path.rttMs)
     if (call.deadlineMs <= nowMs && link.isMidFrame && !call.hadGrace) {
-      // By then a ping will have shown whether there is a backlog.
+      // Extend the deadline once, until a ping has had time to show whether there is a backlog.
       call.hadGrace = true
       this.#postpone(call, nowMs + 2 * (transportLimits.tickMs + this.#path.rttMs))
     }

@@ -12,7 +12,10 @@ const windowLimits = {
   /** While there is no queue, the window is this multiple of the measured rate times the round-trip time. */
   probeGain: 1.6,
   paceGain: 1.25,
-  /** After this many rounds at the smallest window, the remaining delay is not ours, and counts as the path's round-trip time. */
+  /**
+   * After this many rounds at the smallest window, the remaining delay is not caused by this sender, and counts as the path's round-trip
+   * time.
+   */
   floorRoundsMax: 3,
   /** A window that has not been needed for this long is measured again, because the path may have changed. */
   validMs: 2_000,
@@ -49,7 +52,7 @@ export class SendWindow {
   /** The round-trip time without queues. */
   #baseMs = Infinity
   #latestRttMs = Infinity
-  /** When the window was last needed, and the most that has been wanted since half of `validMs` after that. */
+  /** When the window last limited a sender, and the largest window wanted from half of `validMs` after that on. */
   #neededAtMs = 0
   #peakBytes = 0
   #inFlight = 0
@@ -136,7 +139,8 @@ export class SendWindow {
   #wantedBytes(flight: Flight, nowMs: number): number {
     const [baseMs, targetMs, rttMs] = [this.#baseMs, this.#targetMs, nowMs - flight.sentAtMs]
     const steadyRate = (this.#delivered - flight.deliveredBefore) / Math.max(rttMs, 1)
-    // A short burst says more than its size per round trip. A shaper may let it pass above its rate, hence the least interval.
+    // A short burst shows a higher rate than its size per round trip. A traffic shaper may let it pass faster than its limit, so the
+    // interval has a lower bound.
     const burstRate = flight.deliveredBefore > this.#deliveredWhenIdle ? 0
       : (this.#delivered - this.#deliveredWhenIdle) / Math.max(nowMs - this.#busySinceMs - baseMs, baseMs / 4, 5)
     const fullMs = baseMs + targetMs

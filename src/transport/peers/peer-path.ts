@@ -3,9 +3,9 @@ import { Pacer } from '../pacing/pacer.js'
 
 /** The round-trip time is the lowest of this many samples, so that a queue or a busy event loop does not count as distance. */
 const rttSamples = 8
-/** A path is local if it has ever been faster than the first, and is now faster than the second, which allows for load. */
+/** A path is local if its round-trip time was ever below `lowestMax` and is now below `recentMax`, which allows for load. */
 const localRttMs = { lowestMax: 3, recentMax: 50 } as const
-/** A client's only sample may be its handshake, which includes cold code on both sides. */
+/** The round-trip time from which a client's path counts as far. It is high because the only sample may be a handshake on cold code. */
 const farRttMsMin = 15
 /** How long a local path counts as slow after its pings were held up behind data. */
 const slowMs = 60_000
@@ -50,7 +50,10 @@ export class PeerPath {
     return this.#lowestRttMs >= localRttMs.lowestMax || this.#rttMs >= localRttMs.recentMax || this.isFarOrSlow(nowMs)
   }
 
-  /** The stricter test for requests, whose connections may have been measured only under load. */
+  /**
+   * Whether requests must be paced. It is stricter than `needsPacing`, because a client's connection may have been measured only under
+   * load.
+   */
   isFarOrSlow(nowMs: number): boolean { return this.isInOtherZone || this.#lowestRttMs >= farRttMsMin || nowMs < this.#slowUntilMs }
 
   /** Call it after a round trip has been measured. */

@@ -8,7 +8,7 @@ import type { ServerParts } from '../incoming/server-parts.js'
 type Parts = Pick<ServerParts<never>, 'onRaft' | 'counters' | 'decoder'>
 
 /** Checks a Raft frame and delivers its messages. Raft runs only between nodes of the same role. */
-// hot path: bench put
+// Hot path: measure changes with bench put.
 export function deliverRaft(
   { onRaft, counters, decoder }: Parts, frame: FrameReader, { role, nodeId }: Hello, ownRole: Hello['role'] | undefined,
 ): FrameError | undefined {

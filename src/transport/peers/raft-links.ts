@@ -34,7 +34,9 @@ export interface RaftLinksOptions {
 
 const keptBytes = 4 << 20
 
-/** A backlog counts for this long after it last moved: longer than the interval of clients' pings, and than a commit takes. */
+/**
+ * A backlog still counts for this long after it last moved. That exceeds the interval of clients' pings, and the duration of a commit.
+ */
 const backlogAfterMs = 2_000
 
 export interface RaftLinksHandle extends RaftLinks {

@@ -24,7 +24,7 @@ interface Lane {
 }
 
 export interface AppendPorts {
-  /** The state is shared by the connections to all other stores. */
+  /** Staggers the ends of large frames. The connections to all other stores share it. */
   readonly ends: StaggeredEnds
   /** @returns an owned frame; undefined if the envelopes were dropped */
   encode(envelopes: readonly RaftEnvelope[]): Uint8Array | undefined

@@ -16,7 +16,7 @@ export interface Decompressor {
   close(): void
 }
 
-/** Compression has failed on a segment of at least this size if it leaves more than this share. */
+/** Compression counts as ineffective if a segment of at least `bytesMin` keeps more than `shareMax` of its size. */
 const judged = { bytesMin: 1 << 10, shareMax: 0.95 } as const
 const skipsMax = 32
 

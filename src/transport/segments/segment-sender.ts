@@ -186,7 +186,7 @@ class StreamQueue implements PacedStream {
     this.#rest = this.#rest.subarray(part.length)
     this.#write(part, this.#trial, 0)
     if (this.#rest.length === 0) {
-      // First, so that a stream that is refilled at once stays busy.
+      // Notify before removing the frame, so that a stream that the callback refills never counts as idle.
       outgoing.onWritten()
       this.#remove(outgoing)
     } else if (this.#rest.length <= segmentBytesMax && this.#rest.length + part.length > segmentBytesMax) this.#beforeEnd(outgoing)

@@ -63,7 +63,8 @@ export class UwsListener implements Listener {
     this.#accept = accept
     this.#onGone = onGone
     this.#app = uws.App() as App
-    // The message size limit belongs to a route. Both patterns match every path, and each route yields what belongs to the other.
+    // uWebSockets.js sets the message size limit per route, so register two. Both match every path, and each passes on the other's
+    // connections.
     this.#app.ws<UserData>('/*', this.#behavior(false))
     this.#app.ws<UserData>('/*large', this.#behavior(true))
   }

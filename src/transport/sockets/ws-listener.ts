@@ -36,7 +36,7 @@ const upgrader = (maxPayload: number): WebSocketServer => new (library().WebSock
 
 interface Upgraded {
   readonly address: string
-  /** What Admission counts it under. */
+  /** The address or certificate under which Admission counts the connection. */
   readonly origin: string
   readonly isLocal: boolean
   readonly freeSlot: (() => void) | undefined

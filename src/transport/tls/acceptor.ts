@@ -30,7 +30,7 @@ export interface AcceptorHooks {
 type Serve = (socket: Socket) => void
 
 const remoteOf = (socket: Socket): string => `${socket.remoteAddress ?? ''}:${socket.remotePort ?? 0}`
-/** The same for a TCP socket and the TLS socket on top of it. */
+/** A key made of the remote and local addresses, which is the same for a TCP socket and the TLS socket on top of it. */
 export const endsOf = (socket: Socket): string => `${remoteOf(socket)} ${socket.localAddress ?? ''}:${socket.localPort ?? 0}`
 
 /** Mutual TLS for all ports of a node. Only a connection with a valid certificate reaches a protocol handler. */

@@ -25,7 +25,7 @@ export const ingest: Action<IngestRequest, undefined> = {
       if (isLong) changes.putValue(view, commitTs, value)
       const type = value === undefined ? WriteType.Delete : WriteType.Put
       changes.putWrite(view, positionOf(view, commitTs), newWrite(type, commitTs, isLong ? undefined : value, unknownChange, 0n))
-      // The lock's commit record would inherit a pointer past the new version.
+      // Clear the lock's last-change pointer. Its commit record would inherit it, and readers would skip the new version.
       if (view.lock !== undefined) changes.putLock(view, { ...view.lock, lastChange: unknownChange })
     }
     return ok(undefined)

@@ -30,7 +30,8 @@ export function prewritable(txn: PrewriteTxn, mutation: Mutation, view: KeyView)
 function foreignLockRefusal(txn: PrewriteTxn, mutation: Mutation, view: KeyView, lock: Lock): KeyError {
   if (mutation.pessimisticAction === 'DoPessimisticCheck') return lockIsLost(txn, view, `locked by ${lock.startTs}`)
   const info = lockInfo(view.key, lock)
-  // The pessimistic transaction's other locks protect this key, so its holder has finished. TTL 0 lets the client resolve it at once.
+  // A pessimistic transaction's other locks protect this key, so the transaction that holds this lock has finished. TTL 0 lets the client
+  // resolve it at once.
   return { kind: 'Locked', lock: txn.forUpdateTs === tsZero ? info : { ...info, lockTtl: 0n } }
 }
 

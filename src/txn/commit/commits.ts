@@ -24,7 +24,7 @@ const committed = ok({ errors: [] })
 const commonErrors: ReadonlySet<ServerError['kind']> = new Set<ServerError['kind']>(['Undetermined', 'ServerIsBusy'])
 
 /** Runs KvCommit requests: at once if a client or another request waits for them, and otherwise in groups. */
-// hot path: bench txn
+// Hot path: measure changes with bench txn.
 export class Commits {
   readonly #ports: CommitPorts
   readonly prewritten = new Prewritten()
@@ -71,7 +71,7 @@ export class Commits {
         for (const { respond } of commits) respond(result.ok ? committed : result)
         return
       }
-      // Nothing was written. The error may concern only one of them.
+      // Nothing was written, and the error may concern only one of the commits, so retry each alone.
       let left = commits.length
       for (const one of commits) this.#runAlone(one, () => { if (--left === 0) ended() })
     }

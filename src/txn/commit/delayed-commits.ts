@@ -16,7 +16,7 @@ export const commitDelays = {
   keysMax: 256,
   /** A read waits at most this long for the commits that it has started. Then it runs, and returns their locks. */
   readWaitMsMax: 50,
-  /** How long a region delays nothing after a scan has met its delayed commits, or other requests have twice in a row. */
+  /** How long a region stops delaying commits after a scan has needed one of them, or other requests have needed one twice in a row. */
   suspendedMs: 1_000,
 } as const
 
@@ -58,7 +58,7 @@ const nothing = (): void => {}
  * Delays the commits of a busy region that no client waits for. They then run as one command, and share the Raft entry of a prewrite.
  * A request that would meet one of their locks starts them first.
  */
-// hot path: bench targets go-txn-10
+// Hot path: measure changes with bench targets go-txn-10.
 export class DelayedCommits implements RegionObserver {
   readonly #env: Env
   readonly #run: RunCommits
@@ -153,7 +153,7 @@ export class DelayedCommits implements RegionObserver {
   #metBy(regionId: RegionId, keys: readonly Uint8Array[]): RegionCommits | undefined {
     const region = this.#regions.get(regionId)
     if (region === undefined || region.delayed.length === 0 || !keys.some(key => region.keys.has(hashBytes(key)))) return undefined
-    // With hot keys, nearly every delay would end like this and only keep the locks for longer.
+    // Suspend delays if keys are hot: nearly every delay would be cut short by another request, and only hold the locks for longer.
     if (region.wasMet && region.delayed.length <= 2) this.#suspend(region, commitDelays.suspendedMs)
     region.wasMet = true
     return region

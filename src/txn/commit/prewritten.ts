@@ -22,7 +22,7 @@ interface Txn {
  * decides, and the client waits for it. That client gets its commit timestamp from PD after all prewrites, so it is above every
  * timestamp that the store had seen when it responded to the primary's prewrite.
  */
-// hot path: bench txn
+// Hot path: measure changes with bench txn.
 export class Prewritten {
   readonly #txns = new Map<Ts, Txn>()
 

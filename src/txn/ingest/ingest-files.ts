@@ -24,7 +24,7 @@ type Done = (result: Result<unknown, ServerError>) => void
 
 /** The transaction service's part in an ingest. */
 export interface IngestGuards {
-  /** Rejects the region's transactional commands. Undefined while a range delete does that. */
+  /** Starts to reject the region's transactional commands. Returns undefined while a range delete is in progress. */
   readonly bar: (regionId: RegionId, range: KeyRange) => RegionBar | undefined
   /** Returns why versions may not be ingested between these wire keys. */
   readonly watchRefusal: (regionId: RegionId, bounds: readonly Uint8Array[]) => ServerError | undefined
@@ -70,7 +70,7 @@ class VersionIngest {
   readonly #prepared: PreparedIngest
   readonly #done: Done
   readonly #onEnded: () => void
-  /** All versions and locks of the files' keys. */
+  /** The key range that covers all versions and locks of the files' keys. */
   readonly #span: KeyRange
   readonly #oldestTs: Ts
   #bar: RegionBar | undefined

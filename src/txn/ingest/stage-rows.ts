@@ -22,7 +22,7 @@ type Store = Pick<StoreApi, 'ingests' | 'supports'>
 
 interface Stream {
   readonly upload: FileUpload
-  /** Of the next request. Undefined while one is in progress. */
+  /** The sequence number that the next request must have. Undefined while a request is in progress. */
   sequence: number | undefined
   lastKey: Uint8Array
 }

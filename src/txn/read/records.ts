@@ -94,7 +94,7 @@ export function readRecords<T>(
 }
 
 /** Runs a batch get, scan or prefetch on one snapshot, in a single native call if the engine supports that. */
-// hot path: bench txn
+// Hot path: measure changes with bench txn.
 export function readPacked<T>(view: RegionView, read: PackedRead<T>, done: (result: Result<T, ServerError>) => void): void {
   const { records } = view.reader
   // An engine without a record reader is in memory, so no other thread writes during the read.

@@ -54,7 +54,7 @@ export class TxnReads {
     this.#concurrency = concurrency
   }
 
-  // hot path: bench txn
+  // Hot path: measure changes with bench txn.
   get({ context, at, keys: asked }: Requests['KvGet'], respond: Respond<'KvGet'>): void {
     const refusal = checkKeys(asked)
     if (refusal !== undefined) return respond(err(refusal))
@@ -163,7 +163,7 @@ export class TxnReads {
     this.locks(context, scan, found => {
       if (!found.ok) return respond(found)
       const locks = found.value.locks.map(({ key, lock }) => lockInfo(key, lock))
-      // The page comes with the error: an empty one would look like the end of the region.
+      // Return the page together with the error, because an empty page would look like the end of the region.
       const { resume } = found.value
       const isInPage = error !== undefined && (resume === undefined || compareBytes(encodeBytes(error.lock.key), resume) < 0)
       respond(ok({ errors: isInPage ? blocked : [], locks, resume }))

@@ -81,7 +81,7 @@ export class ResolvedTs implements RegionObserver {
     this.moving.delete(led)
   }
 
-  // hot path: bench put, bench txn
+  // Hot path: measure changes with bench put, bench txn.
   onApplied(regionId: RegionId, index: LogIndex, records: Uint8Array): void {
     const led = this.#led.get(regionId)
     if (led?.locks.apply(records) !== true) return

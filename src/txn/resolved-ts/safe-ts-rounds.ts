@@ -222,7 +222,7 @@ export class SafeTsRounds implements RegionObserver {
 
   #conclude(now: Ts, measured: readonly Measured[], answered: ReadonlySet<StoreId>): void {
     const { resolved, safe, storeId: own } = this.#ports
-    // A store that has not been sent this leadership could not have disputed it, so its response does not count.
+    // A store that has not yet been sent this region's leader and term could not have disputed them, so its response does not count.
     const isUnsent = (storeId: StoreId, id: RegionId): boolean => storeId !== own && this.#streams.get(storeId)?.changes.has(id) !== false
     const isAgreed = ({ led: { region: { regionId, peers } }, doubts }: Announced): boolean =>
       haveMajority(peers, ({ storeId }) => answered.has(storeId) && doubts?.has(storeId) !== true && !isUnsent(storeId, regionId))

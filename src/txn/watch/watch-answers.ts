@@ -204,7 +204,7 @@ export class WatchAnswers {
             const stored = values[read]
             value = stored && cf === Cf.Write ? changeOf(keys[read]!, stored)?.value : stored
             read++
-            // Its range has been destroyed since. The watcher must not get an empty value instead.
+            // The value is missing because its range was destroyed after the commit. Skip the change instead of sending an empty value.
             if (value === undefined) continue
           }
           changes.push({ ...change, value })

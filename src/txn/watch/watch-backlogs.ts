@@ -9,7 +9,7 @@ const backlogsMax = 1_024
 const idleMs = 30_000
 
 interface CachedBacklog {
-  /** Names the region and the key range. */
+  /** Identifies the backlog's region and key range. */
   readonly range: string
   readonly backlog: Backlog
   usedAtMs: number
@@ -34,7 +34,7 @@ export class WatchBacklogs {
   add(range: string, backlog: Backlog): void {
     if (this.#kept.length >= backlogsMax) this.#kept.sort((left, right) => right.usedAtMs - left.usedAtMs).pop()
     this.#kept.push({ range, backlog, usedAtMs: this.#env.clock.monotonicMs() })
-    // The largest is shortened, not evicted: watches that take turns would evict each other's at every poll.
+    // Over the memory limit, halve the largest backlog. With eviction, watches that alternate would evict each other's at every poll.
     while (this.bytes > storeBytesMax) {
       this.#kept.reduce((largest, kept) => kept.backlog.bytes > largest.backlog.bytes ? kept : largest).backlog.halve()
     }

@@ -31,7 +31,10 @@ const storeBytesMax = 64 << 20
 /** The delay that batches commits for watchers. It grows with the number of responses, which compete with other work for the CPU. */
 const gapMsMin = 4
 const gapMsMax = 80
-/** A commit this soon after the last responses suggests a stream of them. It waits this long too, which halves the rounds. */
+/**
+ * A commit this soon after the last responses suggests a stream of commits. Its delivery is then delayed by this long too, which halves
+ * the number of rounds.
+ */
 const streamGapMs = 15
 const gapMsPerAnswer = 0.06
 const againMs = 50
@@ -44,9 +47,12 @@ const heldMsMin = 1_500
 /** Limits on the blocking locks in one response. */
 const blockersMax = 1_024
 const blockerBytesMax = 1 << 20
-/** So many polls of a region get all those locks in one sweep. The rest get one, because one client is enough to resolve them. */
+/**
+ * The number of a region's polls that get all blocking locks in one sweep. The rest get one, because one client is enough to resolve
+ * them.
+ */
 const resolversMax = 2
-/** Polls outlive their connection, so its limits do not bound them. */
+/** The limit on a store's open polls. Polls outlive their connection, so the connection's limits do not bound them. */
 const openMax = 65_536
 const rawMode = 0x72
 
@@ -175,7 +181,7 @@ export class WatchHub implements RegionObserver {
 
   // --- region events -------- --------------------------------------------------------------------------------------
 
-  // hot path: bench txn
+  // Hot path: measure changes with bench txn.
   onApplied(regionId: RegionId, _index: LogIndex, records: Uint8Array): void {
     if (this.#regions.size === 0) return
     const region = this.#regions.get(regionId)

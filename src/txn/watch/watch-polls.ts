@@ -26,7 +26,7 @@ export class WatchPolls {
   #wanting = 0
 
   get size(): number { return this.active.size + this.#parked.size }
-  /** How many wait for the resolved timestamp to reach a value. */
+  /** The number of polls that wait for the resolved timestamp to reach a given value. */
   get wanting(): number { return this.#wanting }
   get all(): Poll[] { return [...this.active, ...this.#parked] }
 
@@ -35,14 +35,14 @@ export class WatchPolls {
     if (poll.wanted > 0n) this.#wanting++
   }
 
-  /** @param poll  is active, wants no timestamp, and has its cursor at the resolved timestamp */
+  /** Parks an active poll. It must wait for no particular timestamp, and its cursor must be at the resolved timestamp. */
   park(poll: Poll): void {
     this.active.delete(poll)
     this.#parked.add(poll)
     this.#byRange.add(poll)
   }
 
-  /** Removes the poll and updates its cursor. @param mark  up to where `affectedBy` has seen all changes */
+  /** Removes the poll and updates its cursor. @param mark  the timestamp up to which `affectedBy` has seen all changes */
   delete(poll: Poll, mark: Ts): void {
     if (this.#parked.delete(poll)) {
       this.#byRange.delete(poll)
@@ -58,7 +58,7 @@ export class WatchPolls {
     }
   }
 
-  /** Parked polls with the same range, and their share of the changes. */
+  /** Groups the changes by the parked polls that watch their keys. Polls with the same range form one group. */
   affectedBy(changes: readonly Change[]): ReadonlyMap<RangeGroup<Poll>, readonly Change[]> {
     const affected = new Map<RangeGroup<Poll>, Change[]>()
     if (this.#parked.size === 0) return affected

@@ -35,7 +35,7 @@ const signedRange: Range = { lowest: -Number.MAX_SAFE_INTEGER, highest: Number.M
 const unsignedRange: Range = { ...signedRange, lowest: 0 }
 const realRange: Range = { lowest: -Number.MAX_VALUE, highest: Number.MAX_VALUE, zero: -0 }
 
-/** Sees only `Float64Array`s. @returns false if a result is outside the range */
+/** Computes a batch in `Float64Array`s. @returns false if a result is outside the range */
 function computeNumbers(
   operator: Operator, left: Vector<number>, right: Vector<number>, range: Range, { rows, count }: Selection, out: Vector<number>,
 ): boolean {

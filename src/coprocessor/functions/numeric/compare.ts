@@ -12,7 +12,7 @@ const less = 1
 const equal = 2
 const greater = 4
 
-/** Sees only `Float64Array`s, and has no branch on the data. What it computes under a null flag is ignored. */
+/** Compares a batch in `Float64Array`s, without branching on the data. Results for NULL rows are ignored. */
 function compareNumbers(left: Vector<number>, right: Vector<number>, outcomes: number, selection: Selection, out: Vector<number>): void {
   const { rows, count } = selection
   const { values: leftValues, nulls: leftNulls } = left

@@ -165,7 +165,7 @@ export const tan = odd(x => {
 
 const arctangentNumerator = [-0.8750608600031904, -16.157537187333652, -75.00855792314705, -122.88666844901361, -64.85021904942025]
 const arctangentDenominator = [1, 24.858464901423062, 165.02700983169885, 432.88106049129027, 485.3903996359137, 194.5506571482614]
-/** What the double nearest to pi/2 lacks. */
+/** The rounding error of the double nearest to pi/2. */
 const halfPiError = 6.123233995736766e-17
 
 const smallArctangent = (x: number): number => x * (x * x * horner(x * x, arctangentNumerator) / horner(x * x, arctangentDenominator)) + x

@@ -35,7 +35,7 @@ function invalidLogarithm(context: Context): null {
 const logarithm = (compute: (value: number) => number): Signature =>
   strict(['real'], 'real', ({ context }) => value => value > 0 ? compute(value) : invalidLogarithm(context))
 
-/** The first number of MySQL's generator. */
+/** The first value that MySQL's RAND generates from a seed. */
 function firstRandom(seed: Int): number {
   const modulus = 0x3fffffff
   const low = Number(BigInt.asUintN(32, BigInt(seed)))

@@ -106,7 +106,7 @@ function contains(json: Json, candidate: Json, checkpoint: () => void): boolean 
 
 function unquote(context: Context, text: Bytes): Bytes {
   if (text.length < 2 || text[0] !== '"' || !text.endsWith('"')) return text
-  // Parsing invalid text raises the error.
+  // If the text is invalid, `parseJson` throws the error.
   return accounted(context, isValidJson(text, context.host.checkpoint) ? unquoteJson(text) : parseJson(text).bytes)
 }
 

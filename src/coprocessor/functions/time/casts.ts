@@ -22,7 +22,7 @@ type Target = Pick<Call, 'context' | 'type'>
 const timeTypeOf = ({ type }: FieldType): number =>
   type === MysqlType.date || type === MysqlType.timestamp ? type : type === MysqlType.newDate ? MysqlType.date : MysqlType.datetime
 
-/** The result of a cast: NULL after a problem, and without a clock if it is a DATE. */
+/** Completes a cast to a time: returns NULL after a parse problem, and drops the time of day for a DATE. */
 function accept({ context, type }: Target, parsed: Time | Warning): Time | null {
   if (!(parsed instanceof Time)) return reject(context, parsed)
   return timeTypeOf(type) === MysqlType.date ? parsed.toDate() : parsed
@@ -68,7 +68,7 @@ function timeToTime(target: Target): (time: Time) => Time | null {
   }
 }
 
-/** As in TiDB, a DATE keeps the clock, although it does not display it. */
+/** Casts a TIME to a time on today's date. As in TiDB, a DATE keeps the time of day, although it does not display it. */
 export function durationToTime({ context, type }: Target): (duration: Duration) => Time | null {
   const [rules, today] = [dateRules(context), onToday(context)]
   return duration => {

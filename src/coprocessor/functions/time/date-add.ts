@@ -72,7 +72,7 @@ function signatureOf<From extends Kind, To extends Kind>(
     const [, amountOperand, { constant }] = call.args
     if (constant !== undefined && constant.value !== null) unitNamed(constant.value)
     const add = bind(call)
-    // The amount is nearly always a constant.
+    // Cache the last interval, because the amount is nearly always a constant.
     let last: { amount: unknown; unit: Unit; interval: Interval } | undefined
     return (date, amount, unitName) => {
       if (unitName === null) return null

@@ -53,7 +53,7 @@ const specifiers: Readonly<Record<string, (time: Time) => string | number>> = {
   r: time => `${padded(hour12(time))}:${padded(time.minute)}:${padded(time.second)} ${meridiem(time)}`,
 }
 
-/** `%r` turns two bytes into eleven. */
+/** The most that a pattern can grow: `%r` turns two bytes into eleven. */
 const growthMax = 6
 const bytesPerCheckpoint = 4096
 

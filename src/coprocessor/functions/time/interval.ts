@@ -94,7 +94,7 @@ function readSimple(text: string, unit: Unit): Reading {
   const isReadable = digits !== '' && (!exceedsInt64(digits) || text === String(int64Min))
   const problem = isReadable ? undefined : wrongValue('datetime', text)
   if (isSeconds(unit)) return { counts: [clipped(digits), micros].map(signed), steps: [second, microsecond], problem }
-  // TiDB passes one argument too few to this message.
+  // Reproduce TiDB's message, whose format string lacks an argument.
   const rounding = fraction === '' ? undefined : truncatedValue(text.slice(0, 64), '%!s(MISSING)')
   return { counts: [signed(clipped(digits) + (micros >= 500_000n ? 1n : 0n))], steps: unit.steps, problem: problem ?? rounding }
 }

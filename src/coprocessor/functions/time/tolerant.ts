@@ -29,7 +29,7 @@ export function tolerant<In, Out>(
     const batchError = tryRows(batch, selection)
     if (batchError === undefined) return out
     for (const row of selection.rows.subarray(0, selection.count)) {
-      // One row is not repeated, or nested calls would take exponential time.
+      // Do not retry a batch of one row, or nested calls would take exponential time.
       const error = selection.count === 1 ? batchError : tryRows(batch, { rows: Uint16Array.of(row), count: 1 })
       if (error !== undefined) setValue(out, row, failed(error))
     }

@@ -41,7 +41,7 @@ export function readRange(history: KeyHistory, request: RangeRequest): RangeResp
   if (request.countOnly) return { header, kvs: [], more: false, count }
   const kvs = all.filter(kv => isWithin(kv.modRevision, request.minModRevision, request.maxModRevision)
     && isWithin(kv.createRevision, request.minCreateRevision, request.maxCreateRevision))
-  // With a sort target but no order and no filter, etcd sorts only the first keys.
+  // With a sort target but no order and no filter, etcd applies the limit before it sorts, so do the same.
   const isFiltered = [request.minModRevision, request.maxModRevision, request.minCreateRevision, request.maxCreateRevision].some(Boolean)
   if (sortOrder === SortOrder.none && !isFiltered && limit > 0n && kvs.length > limit) kvs.length = Number(limit) + 1
   const order = sortOrders[sortTarget]

@@ -31,7 +31,7 @@ export interface RegionFit {
 /** The cap on a replica's nearness, which is the number of location labels that it shares with the others. */
 const nearMax = 255
 const rankMax = 63
-/** The most combinations of voters that are tried for a region with several replicas on some of its nodes. */
+/** The limit on the voter combinations that are tried for a region that has several replicas on one node. */
 const choicesMax = 32
 /**
  * The cost weights of an assignment. Each exceeds the sum of all lower ones for up to 47 replicas (core/rules/rule.ts). The priorities are
@@ -83,7 +83,10 @@ function rivalGroupsOf({ peers, stores }: FitCase): readonly PeerView[][] {
   return groups
 }
 
-/** Each way to let one replica of every group vote, as the list of those that may not. Beyond `choicesMax`, a group's first votes. */
+/**
+ * Lists the ways to choose one voter from each group, each as the replicas that may then not vote. Beyond `choicesMax` combinations, a
+ * group's first replica is the voter.
+ */
 function barredChoices(groups: readonly (readonly PeerView[])[]): readonly (readonly PeerView[])[] {
   return groups.reduce<readonly (readonly PeerView[])[]>((choices, group) => {
     const voters = group.slice(0, Math.max(1, Math.floor(choicesMax / choices.length)))

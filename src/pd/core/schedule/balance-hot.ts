@@ -18,14 +18,14 @@ type Load = 'requests' | 'writtenBytes'
 /** The least load per second that counts. A store with less is never hot, however idle the others are. */
 const loadMin: Readonly<Record<Load, number>> = { requests: 500, writtenBytes: 1 << 20 }
 /**
- * Multiples of the mean load: a store is hot above the first, is relieved down to the second, and other schedulers may fill it
- * to the third.
+ * Thresholds as multiples of the mean load. A store is hot above `hotRatio` and is relieved down to `relievedRatio`. Other schedulers may
+ * fill it up to `guardedRatio`.
  */
 const hotRatio = 1.2
 const relievedRatio = 1.05
 const guardedRatio = 1.15
 const candidatesMax = 64
-/** For this share of the cooldown, the load of a region that has split is unknown. */
+/** After a split, a region's load counts as unknown for this share of the move cooldown. */
 const unmeasuredShare = 1 / 4
 
 export const isLoaded = (store: StoreSums): boolean => store.requests > loadMin.requests || store.writtenBytes > loadMin.writtenBytes

@@ -25,7 +25,10 @@ const sampleSize = 8
 /** At the low-space threshold, a store's data counts this many times as much as on an empty disk. */
 const spaceFactorMax = 100
 
-/** The regions by which two stores may differ. The setting is for nodes, so it is divided among the stores of an average one. */
+/**
+ * The number of regions by which two stores may differ. The setting applies to nodes, so it is divided by the average number of stores
+ * per node.
+ */
 function toleranceOf({ cluster: { config }, serving }: Round): number {
   const nodes = new Set(serving.map(({ view }) => view.node ?? view)).size
   return Math.max(1, config.tolerantRegions * nodes / Math.max(1, serving.length))
@@ -118,7 +121,8 @@ export const balanceRegion = (): Scheduler => new Leveller(moveReplica, (round):
     // Followers first, because clients do not notice their moves.
     candidates: from => [...round.sample(from, 'followed', sampleSize), ...round.sample(from, 'led', sampleSize)],
     regionRefusal: region => rangeRefusal(round, region) ?? splitRefusal(round, region),
-    // One region changes a nearly full disk's score a lot, so prevent the region that it just gave away from moving back.
+    // Do not push a store past high-space-ratio for a small gain. One region changes a nearly full disk's score so much that it would
+    // move back.
     refusal: (region, to, from) => factorOf(from) === 1 && spaceFactor(round, to, weightOf(region)) > 1 && 2 * score(to, 0) > score(from, 0)
       ? `store ${to.storeId} would be beyond high-space-ratio` : heatRefusal(region, to, from),
     moved: (from, to) => { for (const store of [from, to]) factors.set(store, spaceFactor(round, store, 0)) },

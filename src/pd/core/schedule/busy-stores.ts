@@ -25,7 +25,7 @@ export interface Report {
 }
 
 interface Kept extends Report {
-  /** When the first of the reports arrived that this one has replaced. */
+  /** When the first of the reports that this one replaced arrived. */
   readonly slotAtMs: number
   readonly versions: readonly (readonly [RegionId, number | undefined])[]
 }
@@ -41,11 +41,11 @@ const requestsOf = ({ load }: Report): number => load.reads + load.writes
 
 /** Tracks how busy each store's event loop is. While any is busy, it collects comparable reports from all of them. */
 export class BusyStores {
-  /** The load spreader is working, unless it has been paused since. */
+  /** The load spreader counts as active until this time. It expires if the spreader is paused. */
   spreadingUntilMs = -Infinity
   readonly #tree: RegionTree
   readonly #stores = new Map<StoreId, Known>()
-  /** undefined: no measurement is running. */
+  /** The start of the current measurement; undefined if none is running. */
   #sinceMs: number | undefined
   #waitingSinceMs: number | undefined
 
@@ -95,10 +95,10 @@ export class BusyStores {
 
   forget(store: StoreId): void { this.#stores.delete(store) }
 
-  /** From the latest report; 0 if unknown. */
+  /** The store's event-loop utilization in percent, from its latest report; 0 if unknown. */
   percentOf(store: StoreId): number { return this.#stores.get(store)?.latest.percent ?? 0 }
 
-  /** The percentage of the store's event loop that so many of its requests per second take. */
+  /** Estimates the percentage of the store's event loop that `requests` per second take. */
   percentFor(store: StoreId, requests: number): number {
     const latest = this.#stores.get(store)?.latest
     return latest === undefined ? 0 : latest.percent * Math.min(1, requests / Math.max(1, requestsOf(latest)))
@@ -113,7 +113,7 @@ export class BusyStores {
   measurement(stores: readonly StoreId[], nowMs: number): ReadonlyMap<StoreId, readonly Report[]> | undefined {
     if (this.#sinceMs === undefined || nowMs < this.#sinceMs) return undefined
     if (stores.every(store => this.percentOf(store) < stillBusyPercent)) this.#clear()
-    // An earlier report may be from before the load rose.
+    // Use only reports from after a store became busy, because earlier ones may predate the load.
     const fromMs = Math.min(...stores.filter(store => this.isLongBusy(store)).map(store => this.#stores.get(store)!.busySinceMs))
     if (fromMs === Infinity) return undefined
     const measured = new Map<StoreId, readonly Report[]>()

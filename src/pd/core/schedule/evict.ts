@@ -33,7 +33,8 @@ function evict(round: Round, decisions: Decisions, region: RegionRecord, reason:
   const isStopping = from !== undefined && round.cluster.conditions.stopping.includes(from.storeId)
   const able = round.followersOf(region).filter(to => decisions.accepts(regionId, to.storeId,
     isStopping && isSibling(to) ? `store ${to.storeId} is on the node that is stopping` : transfereeRefusal(round, region, to)))
-  // An eviction does not wait for a voter that the placement rules want as the leader, but takes the one that they object to least.
+  // An eviction does not wait for the voter that the placement rules prefer as leader. It takes the available one with the lowest
+  // penalty.
   const { config, liveness } = round.cluster
   const penalties = leaderPenalties(region.peers(), rulesOf(config, region.peerCount).at(region.start), round.views)
   const [transferee] = able.sort((left, right) => penalties.get(left.storeId)! - penalties.get(right.storeId)!

@@ -139,7 +139,10 @@ export class Leveller implements Scheduler {
     return true
   }
 
-  /** With few nodes this rules out most stores for a voter, so they do not count against the run's budget. */
+  /**
+   * Whether the target's node already has a voter of the region. With few nodes this rules out most stores, so they do not count against
+   * the run's budget.
+   */
   #isNodeTaken({ views }: Round, region: RegionRecord, from: StoreSums, { view: { node } }: StoreSums): boolean {
     if (this.#move.of === 'leader' || node?.takesOneVoter !== true || node === from.view.node) return false
     const voters = region.peers().filter(peer => peer.role === 'voter')

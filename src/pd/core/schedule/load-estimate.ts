@@ -5,24 +5,26 @@ import type { RegionTree } from '../region-tree.js'
 import { reportWindowMs } from './busy-stores.js'
 import type { Report } from './busy-stores.js'
 
-/** The work of a write, relative to a read: on every replica, and on the leader besides. So many bytes count as another write. */
+/**
+ * The cost of a write relative to a read: on every replica, and additionally on the leader. Each `bytes` written count as another write.
+ */
 const writeWork = { replica: 0.7, leader: 1.8, bytes: 4_096 }
 /** A store with less work per second is busy with something that moving regions would not change. */
 const workMin = 20
-/** Stores count as equal within this share, plus what `drift` and chance can do to the reports that were averaged. */
+/** Two stores count as equally loaded within `base`, plus allowances for load drift and sampling error in the averaged reports. */
 const tolerance = { base: 0.04, drift: 0.12, deviations: 2 }
 
 export interface RegionCost {
-  /** Moves with the leadership. */
+  /** The cost on the leader's store, which moves with the leadership. */
   readonly leader: number
-  /** Falls on every replica, the leader's included. */
+  /** The cost on every replica, including the leader. */
   readonly replica: number
 }
 
 export interface StoreEstimate {
   /** The measured share of time in which its event loop was busy. */
   readonly busy: number
-  /** Its whole load. */
+  /** The store's total estimated load. */
   readonly load: number
   /** The part of `load` that belongs to no listed region. */
   readonly fixed: number
@@ -67,9 +69,9 @@ function averageWork(measured: ReadonlyMap<StoreId, readonly Report[]>, tree: Re
 }
 
 /**
- * Neither requests nor busy time alone show a store's load. Requests differ in cost, and a store with few requests is busier than they
- * explain, because its batches are small. So a store's load is what its requests would cost on the busiest store, kept between its busy
- * share and the cube of that share. Saturated stores thereby count as equal, whatever their requests.
+ * Estimates each store's load. Neither requests nor busy time alone show a store's load. Requests differ in cost, and a store with few
+ * requests is busier than they explain, because its batches are small. So a store's load is what its requests would cost on the busiest
+ * store, kept between its busy share and the cube of that share. Saturated stores thereby count as equal, whatever their requests.
  * @returns undefined if no busy store serves enough requests
  */
 export function estimateLoad(measured: ReadonlyMap<StoreId, readonly Report[]>, tree: RegionTree): LoadEstimate | undefined {

@@ -8,11 +8,11 @@ import type { LoadEstimate, RegionCost } from './load-estimate.js'
 import type { Round } from './round.js'
 import type { StoreSums } from './store-sums.js'
 
-/** Bounds on the work of one plan: the most loaded stores that may give, the least loaded that may take, and placement checks. */
+/** Bounds on the work of one plan: the number of source stores, target stores and placement checks. */
 const sourcesMax = 16
 const targetsMax = 48
 const checksMax = 8_192
-/** A store that is less busy than this gives nothing away. */
+/** A store that is less busy than this is never a source of moves. */
 const sourceBusyMin = 0.5
 /** Shares of a store's fair load: the smallest part of a split, the smallest region that is split, and the smallest that is moved. */
 const shareMin = { part: 0.03, split: 0.1, move: 0.005 }
@@ -43,20 +43,20 @@ export interface LoadPolicy {
   maySplit(region: RegionRecord): boolean
 }
 
-/** A store as the plan leaves it. */
+/** A store's load after the moves planned so far. */
 interface Bin {
   readonly sums: StoreSums
   readonly busy: number
   readonly fixed: number
-  /** The cost of its leaders and of its replicas. */
+  /** The total cost of the store's leaders (`led`) and of its replicas (`held`). */
   led: number
   held: number
-  /** What `held` can become once replicas are spread. */
+  /** The expected value of `held` once replicas have been spread. */
   fairHeld: number
   readonly parts: Set<Part>
 }
 
-/** A region as the plan leaves it. */
+/** A region's placement after the moves planned so far. */
 interface Part {
   readonly original: RegionRecord
   readonly cost: RegionCost
@@ -131,7 +131,7 @@ class Planner {
     }
   }
 
-  /** A trial divides a region that is load enough for several stores, as the real plan will. */
+  /** Adds a region to the plan. A trial run splits one that has enough load for several stores, as the real plan will. */
   #add(region: RegionRecord, whole: RegionCost): void {
     const leader = region.leaderStore === undefined ? undefined : this.bins.get(region.leaderStore)
     if (leader === undefined) return
@@ -175,21 +175,23 @@ class Planner {
     return splits
   }
 
-  /** @param mustFit  false: any move that lowers the greater of the two loads will do */
+  /**
+   * Moves a region's leader without splitting it. @param mustFit  if false, any move that lowers the higher of the two loads is accepted
+   */
   #moveWhole(part: Part, targets: readonly Bin[], level: number, mustFit: boolean): void {
     const { leader: from, cost: { leader: cost } } = part
     const excess = fairLoadOf(from) - level
     if (part.moves.length > 0 || !part.mayMove || cost < shareMin.move * level || excess < shareMin.part * level) return
     for (const to of descending(targets, bin => -fairLoadOf(bin))) {
       if (mustFit && cost > overshoot * Math.min(excess, level - fairLoadOf(to))) return
-      // The new leader may need a replica that the trial has not counted on.
+      // Add the cost of a new replica on the target, if the trial run did not account for it.
       const unplanned = mustFit || to.parts.has(part) ? 0 : Math.max(0, to.held + part.cost.replica - to.fairHeld)
       const move = fairLoadOf(to) + costMargin * (cost + unplanned) < fairLoadOf(from) ? this.#leaderMove(part, to) : undefined
       if (move !== undefined) return this.#apply(part, move)
     }
   }
 
-  /** Cuts parts off a region that fill the least loaded stores. @returns the share that stays, if any, and those that leave */
+  /** Splits a region into parts that fill the least loaded stores. @returns the share that stays, if any, and the shares that leave */
   #carve(part: Part, targets: readonly Bin[], level: number): readonly number[] {
     const { leader: from, cost: { leader: cost } } = part
     if (cost < shareMin.split * level || !this.#policy.maySplit(part.original)) return []
@@ -209,7 +211,7 @@ class Planner {
     return shares.length === 0 || left < shareMin.part * level ? shares : [left / cost, ...shares]
   }
 
-  /** How the store can become the region's leader: by a transfer, or by replacing the replica that can best be spared. */
+  /** The move that makes the store the region's leader: a leader transfer, or replacing the replica that is least needed. */
   #leaderMove(part: Part, to: Bin): LoadMove | undefined {
     const { views, cluster: { config } } = this.#round
     const { storeId } = to.sums
@@ -224,7 +226,10 @@ class Planner {
 
   // --- replicas ----------------------------------------------------------------------------------------------------
 
-  /** Moves followers of written regions from the stores that are highest by the measure to the lowest. A trial also moves leaders. */
+  /**
+   * Moves followers of regions with writes from the stores with the highest `measure` to those with the lowest. A trial run also moves
+   * leaders.
+   */
   spreadReplicas(measure: (bin: Bin) => number): void {
     const level = meanOf(this.#active, measure)
     const bound = this.#isTrial ? level : (1 + this.#tolerance / 2) * level

@@ -15,14 +15,16 @@ import { isInRange } from './round.js'
 import type { Round } from './round.js'
 import { scatterSteps } from './scatter-plan.js'
 
-/** The operator reaches the store with a heartbeat, and the store then samples. After that the region's load counts as indivisible. */
+/**
+ * The time allowed for a split, which covers delivering the operator and sampling the load. After that the region counts as indivisible.
+ */
 const splitMsMax = 1_000 * loadSplitSecondsMax + 7_000
 /** Moves that have not started after this long are dropped, and the load is measured again. */
 const movesMsMax = 60_000
 /** Loaded stores stall briefly, which cancels operators. A move is tried this often, and waits this long while it is refused. */
 const triesMax = 3
 const refusedMsMax = 15_000
-/** The share of the cooldown for which a region does not move after a failed operator. It is not split for all of it. */
+/** After a failed operator, a region is not moved for this share of the cooldown, and not split for the whole cooldown. */
 const failureShare = 1 / 6
 /** A store is relieved only if another is this much less busy. An evenly saturated cluster is left alone, whatever its requests. */
 const busyGapMin = 0.1
@@ -45,7 +47,7 @@ interface Job {
   refusedAtMs?: number | undefined
 }
 
-/** The work on one measurement. */
+/** The state of one pass: the splits and moves that are planned from one measurement. */
 interface Pass {
   readonly estimate: LoadEstimate
   readonly overloaded: readonly StoreId[]

@@ -15,7 +15,7 @@ import type { StoreSums } from './store-sums.js'
 const regionsMax = 50_000
 const namedMax = 20
 
-/** What can hold one voter of a region: a node if it takes only one, or else a store. */
+/** The unit that may hold one voter of a region: the store's node if that takes only one voter, otherwise the store. */
 const voterPlaceOf = ({ view }: StoreSums): object => view.node?.takesOneVoter === true ? view.node : view
 
 /** Why these stores cannot be drained now, and what to do about it; empty if they can. Only serving stores count as targets. */
@@ -84,7 +84,7 @@ function lackOfStores(
   return lacks.length > 0 || usable >= wanted ? lacks : [`the rules need ${wanted} stores in all, ${lackText(wanted, usable)}`]
 }
 
-/** @param shared  per `voterPlaceOf`, the bytes of the leaving stores' regions that it already holds and therefore cannot take */
+/** @param shared  for each `voterPlaceOf`, the bytes of the leaving stores' regions that it already holds and so cannot receive */
 function lackOfSpace(
   { cluster: { tree, config } }: Round, leaving: readonly StoreSums[], others: readonly StoreSums[], shared: ReadonlyMap<object, number>,
 ): readonly string[] {

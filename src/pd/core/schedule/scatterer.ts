@@ -23,7 +23,7 @@ const reason = 'requested'
 
 interface Job {
   readonly tally: Tally
-  /** The client below admin that asked. */
+  /** The non-admin client whose quota the job counts against. */
   readonly holder: string | undefined
   readonly askedAtMs: number
   readyAtMs: number

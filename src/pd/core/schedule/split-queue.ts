@@ -3,7 +3,7 @@ import type { RegionId } from '../../../common/ids.js'
 /** The most splits that are queued, and the most that one round examines. */
 const splitsMax = 1_024
 const splitsPerRound = 32
-/** A split whose parts cannot move for this long is left to the other schedulers. */
+/** If a split's parts cannot move for this long, the other schedulers take over. */
 const waitMsMax = 30_000
 
 /** Splits by size or load whose parts still share a leader (split-spread.ts). */

@@ -14,10 +14,10 @@ export interface SpreadPolicy {
 }
 
 /**
- * Gives the parts of a region that split by size or load different leaders. Balance by count does not: it tolerates a few leaders of
- * difference, and counts a store's small, idle regions like these.
- * The first part keeps its leader, so the writes to a table that grows at its end move from store to store.
- * @returns false: a part has to wait, or its transfer has started and may fail
+ * Gives the parts of a region that split by size or load different leaders. Balancing by leader count would not do that: it tolerates a
+ * few leaders of difference, and counts a store's small, idle regions like these. The first part keeps its leader, so the writes to a
+ * table that grows at its end move from store to store.
+ * @returns false if the call must be repeated, because a part has to wait, or its transfer has started and may fail
  */
 export function spreadParts(round: Round, decisions: Decisions, policy: SpreadPolicy, parts: readonly RegionId[]): boolean {
   const regions = parts.flatMap(id => round.cluster.tree.byId(id) ?? [])

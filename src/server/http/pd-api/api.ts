@@ -66,7 +66,7 @@ function checkChange({ trust, query }: StatusRequest, route: Route): void {
     const what = trust === 'tidb' ? 'security.tidb-hosts does not cover this change. Other changes' : 'changes'
     throw new ApiError('PermissionDenied', `${what} are accepted from loopback only: send the request to 127.0.0.1 on any PD host`)
   }
-  // Ignoring it would make permanent a change that the tool meant to be temporary.
+  // Reject `ttlSecond` where it is not supported. Ignoring it would make a change permanent that the tool meant to be temporary.
   if (query.has('ttlSecond') && !isTemporary) throw invalid('only the settings of `POST config` can expire: omit ttlSecond')
 }
 

@@ -78,7 +78,7 @@ function configWith({ node, leader }: Call, changes: Settings): PdConfig {
   const next = { ...node.config, ...Object.fromEntries(settings) }
   const mistakes = checkPdConfig(next)
   if (mistakes.length > 0) throw invalid(mistakes.join('; '))
-  // A cluster that already has such ratios can still change its other settings.
+  // Check the ratios only if they change, so that a cluster that already has invalid ones can still change its other settings.
   const isSame = next.lowSpaceRatio === leader.config.lowSpaceRatio && next.highSpaceRatio === leader.config.highSpaceRatio
   const ratios = isSame ? undefined : spaceRatioMistake(next.lowSpaceRatio, next.highSpaceRatio)
   if (ratios !== undefined) throw invalid(ratios)
@@ -114,7 +114,7 @@ async function setTemporarily(call: Call, inputs: readonly Input[], ttlSeconds: 
       const names = temporaryFields.map(({ key }) => shortName(key))
       throw invalid(`${quoted(input.name)} cannot expire: use ttlSecond with ${names.join(', ')}`)
     }
-    // BR lifts a limit by sending 2^31 - 1.
+    // Clamp the value to its maximum, because BR lifts a limit by sending 2^31 - 1.
     const isAbove = field.kind === 'integer' && typeof input.value === 'number' && input.value > (field.max ?? Infinity)
     const value = ttlSeconds === 0 ? null : settingOf(isAbove ? new Input(input.name, field.max) : input)[1]
     return value === null ? notTemporarily(field.property) : temporarily(field.property, value, call.wallMs + 1_000 * ttlSeconds)
@@ -130,7 +130,7 @@ export const set: Handler = async call => {
   let halting: 'pause' | 'resume' | undefined
   for (const input of inputs) {
     const word = new Input(input.name, typeof input.value === 'boolean' ? String(input.value) : input.value)
-    // Scripts read a section, change one value, and send all of it back.
+    // Accept unchanged values, because scripts read a section, change one value, and send all of it back.
     const isEcho = isCalled(input, 'schedule.store-limit') && isObject(input.value) && isDeepStrictEqual(input.value, limits(call))
     if (isCalled(input, halt)) halting = word.pick({ true: 'pause', false: 'resume' } as const)
     else if (isCalled(input, alwaysOn)) word.choice(['true'])

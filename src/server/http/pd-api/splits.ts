@@ -77,7 +77,7 @@ function regionsToScatter({ body, keys, tree }: Call): readonly RegionId[] {
 export const scatter: Handler = async call => {
   const regionIds = regionsToScatter(call)
   const shown = regionIds.filter(id => call.showsRegion(id))
-  // A request that a follower has forwarded has only its role, so these certificates share one quota.
+  // A request that a follower has forwarded carries only its sender's role, so all read-write certificates share one quota.
   const holder = call.request.trust === 'read-write' ? 'HTTP' : undefined
   const { refused } = await call.ask('ScatterRegions', { regionIds: shown, group: call.body.field('group').or('').text(), holder })
   const failed = refused.length + regionIds.length - shown.length
