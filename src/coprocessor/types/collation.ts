@@ -92,7 +92,7 @@ const unicodeCi: Collation = {
 const collations = new Map<number, Collation>([
   [63, binary], [309, binary], // Collations binary and utf8mb4_0900_bin.
   [46, paddedBinary], [83, paddedBinary], [65, paddedBinary], [47, paddedBinary], // utf8mb4_bin, utf8_bin, ascii_bin, latin1_bin
-  [45, generalCi], [33, generalCi], [224, unicodeCi], [192, unicodeCi], // The general_ci and unicode_ci collations, each for utf8mb4 and utf8.
+  [45, generalCi], [33, generalCi], [224, unicodeCi], [192, unicodeCi], // general_ci and unicode_ci, each for utf8mb4 and utf8
   [255, { ...weighted(false, unicode900), characterKey: unicode900 }], // utf8mb4_0900_ai_ci
   [87, weighted(true, point => encodeGbk(point) ?? '?')], // gbk_bin
   [28, { ...weighted(true, gbkChinese), characterKey: gbkChinese }], // gbk_chinese_ci
