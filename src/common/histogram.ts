@@ -14,6 +14,7 @@ export interface Latencies {
   readonly sumMs: number
 }
 
+/** A latency histogram with the buckets of `bucketBoundsMs`. */
 export class Histogram {
   readonly #buckets = new Float64Array(boundCount + 1)
   #sumMs = 0

@@ -1,3 +1,4 @@
+/** Encodes regions and peers for persistent records. */
 import type { ByteReader, ByteWriter } from './byte-codec.js'
 import { peerId, regionId, storeId } from './ids.js'
 import type { PeerRef, PeerRole, Region } from './region.js'

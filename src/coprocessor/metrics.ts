@@ -8,6 +8,7 @@ function outcomeOf(result: CoprocessorResult): Outcome {
   return result.error.kind === 'ServerIsBusy' ? 'busy' : result.error.kind === 'DeadlineExceeded' ? 'deadline' : 'error'
 }
 
+/** The coprocessor's counters for /metrics. */
 export class CoprocessorMetrics {
   readonly #outcomes: Record<Outcome, number> = { ok: 0, cache_hit: 0, locked: 0, busy: 0, deadline: 0, error: 0 }
   readonly #durations = new Histogram()

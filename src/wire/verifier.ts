@@ -13,6 +13,7 @@ export const depthMax = 8
 const visitsMax = 4
 const highMax = 0x1fffff
 
+/** Checks that a FlatBuffers body matches its layout and stays within its bounds. */
 export class Verifier {
   #view: DataView = new DataView(new ArrayBuffer(0))
   #start = 0

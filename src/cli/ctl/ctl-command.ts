@@ -1,3 +1,4 @@
+/** `karst ctl`: registers the subcommands that inspect and manage a cluster. */
 import type { Command } from 'commander'
 import { physicalOf, storeId } from '../../common/ids.js'
 import { diskLabel } from '../../common/nodes.js'

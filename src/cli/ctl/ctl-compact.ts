@@ -1,3 +1,4 @@
+/** `karst ctl compact`: compacts a key range on one store at a time, to reclaim space. */
 import type { Command } from 'commander'
 import { compareBytes, emptyBytes, prefixEnd } from '../../common/bytes.js'
 import { errorText } from '../../common/error-text.js'

@@ -1,3 +1,4 @@
+/** `karst ctl config`: shows and changes the settings of running stores and of PD. */
 import { Argument } from 'commander'
 import type { Command } from 'commander'
 import { errorText } from '../../common/error-text.js'

@@ -1,3 +1,4 @@
+/** `karst ctl slow`: lists the slowest recent requests of all stores. */
 import type { Command } from 'commander'
 import { userKey } from '../../client/txn/errors.js'
 import { toHex } from '../../common/bytes.js'

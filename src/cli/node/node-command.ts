@@ -1,3 +1,4 @@
+/** `karst node`: runs the stores of one host. */
 import type { Command } from 'commander'
 import type { LiveConfig } from '../../server/config/live.js'
 import { nodeSchema } from '../../server/config/node-schema.js'

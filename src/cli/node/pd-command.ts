@@ -1,3 +1,4 @@
+/** `karst pd`: runs one PD member. */
 import type { Command } from 'commander'
 import type { LiveConfig } from '../../server/config/live.js'
 import type { ConfigValues } from '../../server/config/load.js'

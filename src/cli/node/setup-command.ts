@@ -1,3 +1,4 @@
+/** `karst setup`: compiles the addon ahead of time, and shows what the installation uses. */
 import { addonPath, loadAddon } from '#first-use'
 import type { Command } from 'commander'
 import { karstVersion } from '../../server/version.js'

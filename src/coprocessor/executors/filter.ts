@@ -5,6 +5,7 @@ import type { FieldType } from '../types/field-type.js'
 import { grownBatchSize } from './executor.js'
 import type { Executor, Rows } from './executor.js'
 
+/** Keeps the rows for which every condition is true. */
 export class FilterExecutor implements Executor {
   readonly schema: readonly FieldType[]
   readonly #kept = newSelection()

@@ -4,6 +4,7 @@ import { grownBatchSize, noRows } from './executor.js'
 import type { Executor, Rows } from './executor.js'
 import type { Runs } from './runs.js'
 
+/** Keeps the first rows of its input, and then stops reading. */
 export class LimitExecutor implements Executor {
   readonly schema: readonly FieldType[]
   #remaining: number

@@ -3,6 +3,7 @@ import type { FieldType } from '../types/field-type.js'
 import { noRows } from './executor.js'
 import type { Executor, Rows } from './executor.js'
 
+/** Evaluates a list of expressions for each row of its input. */
 export class ProjectionExecutor implements Executor {
   readonly schema: readonly FieldType[]
 

@@ -42,6 +42,7 @@ export class BatchMemory {
   growHeap(bytes: number): void { this.heap = Buffer.allocUnsafeSlow(Math.max(bytes, this.heap.length + heapBytes)) }
 }
 
+/** Reuses batch memory between the tasks of one worker. */
 export class BatchMemoryPool {
   readonly #free: BatchMemory[] = []
 

@@ -48,6 +48,7 @@ export interface ScanStatistics {
 /** How much of a key an error message shows. */
 const shownKeyBytes = 64
 
+/** The row source of a plan: turns the batches that a BatchReader decodes into columns. */
 export class ScanSource implements RowSource {
   readonly statistics: ScanStatistics = { rows: 0, bytes: 0, versions: 0, steps: 0, hasMetNewer: false }
   readonly #columns: Uint8Array

@@ -6,7 +6,7 @@ export class ByteWriter {
   view = new DataView(this.buffer.buffer, this.buffer.byteOffset, this.buffer.length)
   length = 0
 
-  /** @param allocate  is told of each growth, and may refuse it by throwing */
+  /** @param allocate  is called before each growth, and may refuse it by throwing */
   constructor(readonly allocate: (bytes: number) => void) {}
 
   /** Appends uninitialized bytes, which may replace `buffer` and `view`. @returns their offset */

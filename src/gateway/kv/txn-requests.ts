@@ -39,7 +39,7 @@ const giveUp = (): never => { throw unusual }
 
 interface ParsedMutation { op: number; key: Uint8Array; value: Uint8Array; assertion: number }
 
-/** A parsed command. Its methods build the request of that command, and throw if the general path has to judge it. */
+/** A parsed command. Its methods build the request of that command, and throw if the general path has to handle it. */
 // Hot path: measure changes with client-go transactions.
 export class TxnRequest implements Addressee {
   context: RequestContext | undefined

@@ -18,6 +18,7 @@ export const metadataPrefixes = [memberUrlPrefix, etcdPrefix, externalTsKey] as 
 
 const tsOf = (text: Uint8Array | undefined): bigint => text === undefined ? 0n : BigInt(new TextDecoder().decode(text))
 
+/** Reads and writes the PD gateway's metadata, which is kept as raw keys in the stores. */
 export class MetadataStore {
   readonly #raw: RawClient
 

@@ -1,3 +1,4 @@
+/** A store's `backup.*` settings. */
 import { parseAllowed } from '../external/allowed-locations.js'
 import { sizes } from './common-fields.js'
 import type { Field, Rule } from './fields.js'

@@ -1,3 +1,4 @@
+/** A store's `coprocessor.*` settings for push-down requests. */
 import { defaultCoprocessorSettings as initial } from '../../coprocessor/api.js'
 import type { CoprocessorSettings } from '../../coprocessor/api.js'
 import { sizes } from './common-fields.js'

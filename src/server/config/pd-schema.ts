@@ -1,3 +1,4 @@
+/** The configuration keys of `karst pd`, and the rules between them. */
 import { join } from 'node:path'
 import { defaultPdConfig, parseInitialCluster } from '../../pd/config.js'
 import type { PdConfig, PdMember } from '../../pd/config.js'

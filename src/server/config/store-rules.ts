@@ -1,3 +1,4 @@
+/** Constraints between a store's configuration keys. */
 import { isNodeId } from '../../common/nodes.js'
 import { isAnyHost } from '../network/advertise.js'
 import { reachableRule } from './advertised-addresses.js'

@@ -1,3 +1,4 @@
+/** How a store reads TiKV's configuration file and flags. */
 import { unusedTikvKeys } from './tikv-key-names.js'
 import { encryptionSettings, logAliases, logTranslations, zeroMeans } from './upstream.js'
 import type { FixedSetting, Upstream } from './upstream.js'

@@ -46,6 +46,7 @@ export interface DashboardHost {
   readonly channelTo: (memberId: number) => RpcChannel | undefined
 }
 
+/** The dashboard of one PD member, with a function that samples that member's own counters. */
 export class MemberDashboard extends Dashboard {
   constructor(port: DashboardPort, readonly sample: () => MemberSample) { super(port) }
 }

@@ -55,6 +55,7 @@ export const nextIncarnation = (previous: readonly number[], random: Random): nu
 /** The key of the identity mark: in CF raft, after the keys of regions (store/state-records). */
 const markKey = Uint8Array.of(2)
 
+/** Loads and saves a store's identity, and checks that its three copies agree. */
 export class IdentityKeeper {
   readonly #log: RaftLog
   readonly #engine: Engine

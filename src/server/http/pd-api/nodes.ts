@@ -1,3 +1,4 @@
+/** The handlers of PD's HTTP routes for nodes. */
 import { invalid, notFound } from '../../../common/http/api-error.js'
 import { nodeStatuses } from '../../../pd/core/node-status.js'
 import type { NodeStatus } from '../../../pd/core/node-status.js'
