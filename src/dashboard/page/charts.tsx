@@ -10,7 +10,7 @@ const help = 'A request fails if the store returns an error, including a lock or
   + 'reach no store are not counted. Latency is that of successful requests, measured in the stores and PD. Over long '
   + 'periods each point shows the highest reading. The PD leader keeps one hour of history; for more, scrape /metrics with Prometheus.'
 
-/** None is the colour of one of the first stores. */
+/** The colours of the chart lines. They differ from those of the first stores. */
 const colours = ['#0e9fb3', '#e8743b']
 
 interface Unit { readonly format: (value: number | null) => string; readonly scale: uPlot.Scale; readonly axis?: uPlot.Axis }
@@ -47,7 +47,7 @@ function Chart({ title, series, lines, unit: { format, scale, axis } }: ChartPro
       .map(stroke => ({ stroke, fill: `${stroke}18`, width: 1.5, points: { show: true, size: 2, fill: stroke } }))],
     hooks: { setCursor: [({ cursor }) => { setPointed(cursor.idx ?? undefined) }] },
   }), shown => [[...shown.atMs], ...lines.map(([name]) => [...valuesOf(shown, name)])])
-  // The last point of a long period is a peak, not the present.
+  // Without a pointer on the chart, show the latest reading. The last point of a long period is a peak, not the current value.
   const valueOf = (name: SeriesName) => pointed === undefined ? latest[name] : valuesOf(series, name)[pointed]
   const pointedMs = series.atMs[pointed ?? -1]
   return (

@@ -1,4 +1,4 @@
-/** How the page asks PD. */
+/** Fetches the page's data from PD. */
 import { useEffect, useRef, useState } from 'preact/hooks'
 import type { Answers } from '../api.js'
 
@@ -38,7 +38,10 @@ export async function ask<P extends keyof Answers>(
   }
 }
 
-/** The last answer, which a failure does not take away. Asks again when parameters or `version` change, one question at a time. */
+/**
+ * A hook that returns the last response, and keeps it after a failure. It fetches again when the parameters or `version` change, one
+ * request at a time.
+ */
 export function useAnswer<P extends keyof Answers>(path: P, parameters: Parameters, version: unknown): Asked<Answers[P]> {
   const question = JSON.stringify([parameters, version])
   const [last, setLast] = useState<Asked<Answers[P]> & { readonly question?: string }>({})
@@ -54,7 +57,7 @@ export function useAnswer<P extends keyof Answers>(path: P, parameters: Paramete
   return last
 }
 
-/** Counts up while the page is visible: one in a background tab costs PD nothing. */
+/** A hook that counts intervals while the page is visible, so that a page in a background tab costs PD nothing. */
 export function useTicks(everyMs: number): number {
   const [ticks, setTicks] = useState(0)
   useEffect(() => {

@@ -8,7 +8,7 @@ import { ActionButton } from './topology.js'
 
 const List = ({ texts }: { readonly texts: readonly string[] }) => <ul>{texts.map(text => <li>{printable(text)}</li>)}</ul>
 
-/** What `karst ctl explain` says, as of the moment at which it was opened. */
+/** Shows the output of `karst ctl explain`, as of the moment at which the panel was opened. */
 export function Explanation({ subject, name }: Subject) {
   const { explain, playground } = usePage()
   const { value, failure } = useAnswer('explain', { subject, name }, 0)

@@ -1,4 +1,7 @@
-/** The heat map as a chart: time to the right, keys downwards. uPlot has scales, axes, cursor and selection; a hook fills the cells. */
+/**
+ * The heat map as a chart, with time to the right and keys downwards. uPlot provides scales, axes, cursor and selection, and a draw hook
+ * fills the cells.
+ */
 import { interpolateInferno, interpolateYlOrRd } from 'd3-scale-chromatic'
 import type uPlot from 'uplot'
 import type { HeatMap } from '../api.js'
@@ -50,7 +53,7 @@ function fillCells(plot: uPlot, map: HeatMap, isDark: boolean): void {
   ctx.save()
   map.columns.forEach(({ coveredMs, counts }, column) => {
     counts.forEach((count, row) => {
-      // By the square root, or one hot range would leave all others blank.
+      // Scale colours by the square root, or one hot range would leave all others blank.
       const colour = count === 0 ? inkOf(isDark).ground : shadeOf(Math.sqrt(rateAt(map, { column, row })! / rateMax), isDark)
       fill(colour, { column, row }, { column: column + 1, row: row + 1 })
     })
@@ -66,7 +69,7 @@ function keyAxis(map: () => HeatMap, isDark: boolean): uPlot.Axis {
   return {
     ...axisOf(isDark), font: '11px ui-monospace, monospace', space: 26, incrs: [1, 2, 4, 8, 16],
     size: plot => 10 + 6.7 * Math.min(signsOf(plot), Math.max(4, ...map().borders.map(({ text }) => text.length))),
-    // Neighbours differ at their ends.
+    // Truncate long labels at their start, because adjacent keys differ at their ends.
     values: (plot, rows) => rows.map(row => map().borders[row]?.text ?? '')
       .map(text => text.length > signsOf(plot) ? `…${text.slice(1 - signsOf(plot))}` : text),
   }

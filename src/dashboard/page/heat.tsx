@@ -14,7 +14,7 @@ const help = 'Traffic by key range and time. A row is one region or several adja
 
 type Zoom = Readonly<Record<string, string | number>>
 
-/** A young cluster is not drawn at the edge of an empty map. */
+/** Leading columns without data are dropped down to this number, so that a new cluster's data is not squeezed against the edge. */
 const columnsMin = 9
 
 function withoutPrehistory(map: HeatMap): HeatMap {
@@ -22,7 +22,10 @@ function withoutPrehistory(map: HeatMap): HeatMap {
   return { ...map, fromMs: timeAt(map, first), columns: map.columns.slice(first) }
 }
 
-/** A zoom that leaves time alone goes on with the present. Very long keys may be equal as far as the page knows them. */
+/**
+ * The zoom for a selection of cells. If it does not narrow the time, the map keeps following the present. Its key bounds are omitted if
+ * they are equal, which truncated long keys can be.
+ */
 function zoomOf(map: HeatMap, first: Cell, last: Cell): Zoom {
   const [start, end, columns] = [map.borders[first.row]!.hex, map.borders[last.row + 1]!.hex, last.column + 1 - first.column]
   return {
@@ -38,14 +41,14 @@ export function Heat() {
   const choose = (write: boolean, bytes: boolean): void => {
     route.set({ measure: write ? (bytes ? 'writtenBytes' : 'writes') : bytes ? 'readBytes' : 'reads' })
   }
-  // The zooms that led here, outermost first.
+  // The stack of zooms, outermost first.
   const zooms = route.query.get('zoom')?.split('~') ?? []
   const zoom = Object.fromEntries(new URLSearchParams(zooms.at(-1)))
   const { value, failure } = useAnswer('heat', { measure, seconds, ...zoom }, overview.heatUntilMs)
   const map = useMemo(() => value && withoutPrehistory(value), [value])
   const latest = useRef({ zooms, zoom })
   latest.current = { zooms, zoom }
-  // The plot keeps the first callback that it gets.
+  // Read the state through a ref, because the plot keeps the first callback that it gets.
   const onZoom = (next?: Zoom): void => {
     const { zooms: all, zoom: last } = latest.current
     const added = next && String(new URLSearchParams({ ...last, ...next } as Record<string, string>))

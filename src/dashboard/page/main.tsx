@@ -20,7 +20,7 @@ import { CutZones, Zones, zonesOf } from './zones.js'
 
 const themeItem = 'karst-theme'
 const unauthorized = 401
-/** On top of `refreshMs`, so that the answer that PD keeps has expired. */
+/** Added to `refreshMs`, so that PD's cached response has expired by the next request. */
 const slackMs = 500
 const sections = {
   health: 'Health', heat: 'Heat', topology: 'Nodes', zones: 'Zones', search: 'Find', latency: 'Requests', stores: 'Stores',
@@ -28,7 +28,7 @@ const sections = {
 }
 const periods = [[300, '5 min'], [900, '15 min'], [3_600, '1 h']] as const
 
-/** That of the system, until somebody chooses. */
+/** The colour theme: the system's, until the user chooses one. */
 function useTheme(): readonly [isDark: boolean, toggle: () => void] {
   const [system] = useState(() => matchMedia('(prefers-color-scheme: dark)'))
   const wanted = (): string => localStorage.getItem(themeItem) ?? (system.matches ? 'dark' : 'light')
@@ -65,7 +65,7 @@ function Panels({ isStale, ...shown }: Pick<Page, 'overview' | 'isDark' | 'secon
   const subject = subjectOf(route.query.get('explain'))
   const explain = (next: Subject | undefined): void => { route.set({ explain: next && `${next.subject}/${next.name}` }) }
   const [, role, name = ''] = /^(store|pd)\/(.+)$/.exec(path) ?? []
-  // The panels do not exist yet when the browser looks for the fragment.
+  // Scroll to the URL's fragment here, because the panels do not exist yet when the browser looks for it.
   useLayoutEffect(() => { (document.getElementById(path) ?? document.body).scrollIntoView() }, [path, isStale])
   const [acted, setActed] = useState({ count: 0, refusal: '' })
   const [isPlayground, setPlayground] = useState(true)
@@ -97,7 +97,7 @@ function closeHelp(event: Event): void {
   }
 }
 
-/** Takes the place of all panels, because none of their figures is known to be true any more. */
+/** Replaces all panels while PD does not respond, because none of their figures is known to be current. */
 const NoData = ({ reason, last }: { readonly reason: string; readonly last: Overview | undefined }) => (
   <section id="no-data" class="panel bad" role="alert">
     <h2>No current data</h2>

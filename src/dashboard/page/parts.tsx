@@ -1,4 +1,4 @@
-/** What all panels are made of. */
+/** The components that all panels share. */
 import { schemeObservable10 } from 'd3-scale-chromatic'
 import { createContext } from 'preact'
 import type { ComponentChildren } from 'preact'
@@ -14,7 +14,7 @@ export interface Page {
   readonly playground: PlaygroundState | null
   readonly isDark: boolean
   readonly route: Route
-  /** How far charts look back. */
+  /** The period that charts show, in seconds. */
   readonly seconds: number
   readonly explain: (subject: Subject | undefined) => void
   readonly act: (action: Action) => Promise<void>
@@ -23,7 +23,7 @@ export interface Page {
 export const PageContext = createContext<Page | undefined>(undefined)
 export const usePage = (): Page => useContext(PageContext)!
 
-/** Red comes late: on this page it means trouble. */
+/** The stores' colours. Red is near the end, because on this page it signals a problem. */
 const palette = [0, 3, 1, 6, 5, 4, 7, 8, 2, 9].map(at => schemeObservable10[at]!)
 export const colourAt = (index: number): string => palette[index % palette.length] ?? 'transparent'
 export const colourOf = ({ stores }: Overview, storeId: number): string => colourAt(stores.findIndex(one => one.storeId === storeId))
@@ -93,7 +93,7 @@ export function Choice<T>({ label, options, value, onChange }: ChoiceProps<T>) {
 
 export const Swatch = ({ colour }: { readonly colour: string }) => <i class="swatch" style={{ background: colour }} />
 
-/** The name of a store links to its page. That of a region or scheduler, or a given `text`, opens PD's explanation. */
+/** A link. A store's name leads to its page. A region's or scheduler's name, or a given `text`, opens PD's explanation. */
 export function Link({ subject, name, text }: Subject & { readonly text?: string }) {
   const { explain, overview, route } = usePage()
   if (subject === 'store' && text === undefined) {

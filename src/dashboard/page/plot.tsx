@@ -1,9 +1,9 @@
-/** uPlot in a component. */
+/** Wraps uPlot in a component. */
 import { useLayoutEffect, useRef } from 'preact/hooks'
 import uPlot from 'uplot'
 import { clockText, usePage } from './parts.js'
 
-/** Canvases know no style sheet. */
+/** The theme's colours for canvases, to which the style sheet does not apply. */
 export const inkOf = (isDark: boolean) =>
   isDark ? { text: '#9aa7b5', line: '#252e39', ground: '#0d1117' } : { text: '#566371', line: '#e6eaee', ground: '#fffdf4' }
 
@@ -15,7 +15,7 @@ export const timeAxisOf = (isDark: boolean): uPlot.Axis => ({
   values: (_plot, splits, _axis, _space, stepMs) => splits.map(ms => clockText(ms).substring(0, stepMs < 60_000 ? 8 : 5)),
 })
 
-/** A chart as wide as `holder`. It is made anew when the theme changes, and drawn anew when `source` does. */
+/** A hook for a chart as wide as `holder`. It is recreated when the theme changes, and redrawn when `source` changes. */
 export function usePlot<T>(
   source: T, optionsOf: (latest: () => T, isDark: boolean) => Omit<uPlot.Options, 'width'>, dataOf: (source: T) => uPlot.AlignedData,
 ) {

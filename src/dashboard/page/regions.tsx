@@ -10,7 +10,7 @@ const help = 'All regions in key order, coloured by leader store; the stripes be
 
 /** The most stores in the legend. With more, colours repeat. */
 const legendMax = 10
-/** Leaders change on both sides of a swap without a change of any count. */
+/** The region map is fetched at least this often, because two stores can swap leaders without changing any count. */
 const staleMsMax = 10_000
 const steps: Record<string, number> = { ArrowLeft: -1, ArrowUp: -1, ArrowRight: 1, ArrowDown: 1 }
 

@@ -1,4 +1,4 @@
-/** From a key to its region and replicas. */
+/** The search panel, which finds a key's region and replicas. */
 import type { KeyKind, Located } from '../api.js'
 import { bytesText, countText } from '../format.js'
 import { useAnswer } from './data.js'

@@ -1,4 +1,4 @@
-/** The panels that are lists. */
+/** The panels that show tables. */
 import { useState } from 'preact/hooks'
 import { stageNames } from '../../common/request-trace.js'
 import type { Disk, SlowRow } from '../api.js'
@@ -100,7 +100,7 @@ const Waterfall = ({ waterfall: { stages, totalMs } }: SlowRow) => (
   </span>
 )
 
-/** @param storeId  only this store's among the cluster's slowest requests */
+/** @param storeId  show only this store's entries among the cluster's slowest requests */
 export const Slowest = ({ storeId }: { readonly storeId?: number }) => (
   <Panel id="slowest" title="Slowest requests" isLinked={storeId === undefined}
     help={'The slowest requests of the last five minutes, by stage: append is the local disk, replicate is the other stores, and '

@@ -6,7 +6,7 @@ import { Badge, Bar, colourOf, Link, Panel, toneOf, usePage } from './parts.js'
 const help = 'PD members, and stores by zone and node. Each has its own page. "No answer" means that the last probe failed. PD marks '
   + 'a store disconnected when its heartbeats stop, and replaces its replicas once it is down. Playground buttons inject real faults.'
 
-/** More stores are shown by name alone. */
+/** With more stores than this, the topology shows only their names. */
 const cardsMax = 32
 const words: Record<Fault, readonly [cause: string, heal: string]> = {
   kill: ['Kill', 'Restart'], pause: ['Pause', 'Resume'], slow: ['Slow disk', 'Repair disk'], cut: ['Cut off', 'Reconnect'],
