@@ -14,7 +14,7 @@ export class ModelBoard {
   /** Those of `gets` that failed. */
   failedGets = new Histogram()
   /** By address. */
-  readonly vitalsAsked: string[] = []
+  readonly polledStores: string[] = []
   channelsOpen = 0
 
   constructor(readonly model: PdModel) {
@@ -28,7 +28,7 @@ export class ModelBoard {
     const call = async (name: string): Promise<unknown> => {
       if (!store.isAlive) return { answered: false }
       if (name !== 'StoreVitals') return { answered: true, result: ok({ queues: [] }) }
-      this.vitalsAsked.push(address)
+      this.polledStores.push(address)
       const requests = [{ kind: 'RawGet', ...this.gets.read(), failedBuckets: this.failedGets.read().buckets }]
       return { answered: true, result: ok({ uptimeMs: this.model.time.now, requests, slow: [] }) }
     }

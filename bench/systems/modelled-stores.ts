@@ -7,7 +7,7 @@ import { StorePdAdapter } from '../../src/server/store/store-pd.js'
 import { keyOf } from '../../src/sim/pd-model/model-region.js'
 import { ModelStore, regionBytes, reportMs } from '../../src/sim/pd-model/model-store.js'
 import { defaultStoreConfig } from '../../src/store/config.js'
-import { retoldPerReport } from '../../src/store/heartbeat/region-heartbeats.js'
+import { resentPerReport } from '../../src/store/heartbeat/region-heartbeats.js'
 import type { ClusterSecret } from '../../src/transport/auth/handshake.js'
 import { openChannel } from '../../src/transport/outgoing/rpc-channel.js'
 import { spoken } from '../../src/wire/features.js'
@@ -48,7 +48,7 @@ export class ModelledStore {
     const hello = (): Hello => ({ ...spoken, clusterId: 0n, role: 'store', nodeId: id })
     this.#pd = createPdClient({
       env, addresses: pdAddresses, channelFor: address => openChannel({ env, address, hello, secret }),
-      onLeaderFound: () => { this.#report(retoldPerReport) },
+      onLeaderFound: () => { this.#report(resentPerReport) },
     })
     const nothing = (): void => {}
     this.#adapter = new StorePdAdapter({
@@ -87,10 +87,10 @@ export class ModelledStore {
   }
 
   /** As store/heartbeat/region-heartbeats.ts does it. */
-  #report(retold = 0): void {
+  #report(resent = 0): void {
     const led = this.#led
     if (led === undefined) return
-    const beats = Array.from({ length: Math.min(retold, led.count) }, (_, at) => modelledBeat(this.#cluster, this.index + at * this.#cluster.stores))
+    const beats = Array.from({ length: Math.min(resent, led.count) }, (_, at) => modelledBeat(this.#cluster, this.index + at * this.#cluster.stores))
     this.#adapter.regionHeartbeat(beats, (_operators, isKnown) => { if (isKnown === false) this.#report(Infinity) }, () => led)
   }
 

@@ -136,7 +136,7 @@ function handlersOf(service: TxnService): RpcHandlers {
     KvInspect: (request, respond) => { service.reads.inspect(request, respond) },
     KvPrewrite: (request, respond, rpc) => { service.prewrite(request, respond, rpc) },
     KvFlush: (request, respond, rpc) => {
-      service.write(flush, request, rpc, toldErrors(respond))
+      service.write(flush, request, rpc, replyErrors(respond))
     },
     KvIngest: (request, respond, rpc) => { service.ingest(request, respond, rpc) },
     KvCommit: (request, respond, rpc) => { service.commit(request, respond, rpc) },
@@ -147,20 +147,20 @@ function handlersOf(service: TxnService): RpcHandlers {
     KvResolveLock: (request, respond, rpc) => { service.resolveLock(request, respond, rpc) },
     KvDeleteRange: (request, respond) => { service.deleteRange(request, respond) },
     KvTxnHeartBeat: (request, respond, rpc) => {
-      service.run(txnHeartBeat, request, [request.primary], rpc, told(respond, { lockTtl: 0n }, lock => ({ lockTtl: lock.lockTtl })), true)
+      service.run(txnHeartBeat, request, [request.primary], rpc, reply(respond, { lockTtl: 0n }, lock => ({ lockTtl: lock.lockTtl })), true)
     },
     KvCheckTxnStatus: (request, respond, rpc) => {
       const nothing = { action: 'NoAction', lockTtl: 0n, commitTs: tsZero, lock: undefined } as const
-      service.run(checkTxnStatus, request, [request.primary], rpc, told(respond, nothing, status => status), true)
+      service.run(checkTxnStatus, request, [request.primary], rpc, reply(respond, nothing, status => status), true)
     },
     KvCheckSecondaryLocks: (request, respond, rpc) => {
-      service.run(checkSecondaryLocks, request, request.keys, rpc, told(respond, { locks: [], commitTs: tsZero }, found => found), true)
+      service.run(checkSecondaryLocks, request, request.keys, rpc, reply(respond, { locks: [], commitTs: tsZero }, found => found), true)
     },
   }
 }
 
 /** Converts a command's outcome to a response. Key errors are part of a successful response. */
-const told = <Value, Fields extends object>(
+const reply = <Value, Fields extends object>(
   respond: (result: Result<Fields & { readonly errors: readonly KeyError[] }, ServerError>) => void, nothing: Fields,
   fields: (value: Value) => Fields,
 ): Done<Value> => result => {
@@ -169,7 +169,7 @@ const told = <Value, Fields extends object>(
 }
 
 const noErrors = ok({ errors: [] })
-const toldErrors = (respond: RespondErrors): Done<undefined> => result => {
+const replyErrors = (respond: RespondErrors): Done<undefined> => result => {
   respond(!result.ok ? result : result.value.ok ? noErrors : ok({ errors: result.value.error }))
 }
 
@@ -322,7 +322,7 @@ class TxnService {
     action: Action<Request, undefined>, request: Request, keys: readonly Uint8Array[], respond: RespondErrors, rpc: RpcHandlerContext,
     mayUseReserve = false,
   ): void {
-    this.run(action, request, keys, rpc, toldErrors(respond), mayUseReserve)
+    this.run(action, request, keys, rpc, replyErrors(respond), mayUseReserve)
   }
 
   write<Request extends Requests['KvPrewrite' | 'KvFlush'], Value>(
@@ -342,7 +342,7 @@ class TxnService {
       return rpc.takesNoFallback === true ? err({ kind: 'MaxTimestampNotSynced' }) : ok(inTwoPhases(asked))
     }
     this.commits.delayed.onPrewrite(request.context.regionId)
-    this.write(prewrite, request, rpc, told(respond, nothing, value => {
+    this.write(prewrite, request, rpc, reply(respond, nothing, value => {
       const maxTs = value.minCommitTs === tsZero ? undefined : this.#concurrency.maxTs
       if (value.onePcCommitTs === tsZero) this.commits.prewritten.add(request, maxTs)
       return value
@@ -367,7 +367,7 @@ class TxnService {
   }
 
   lock(request: Requests['KvPessimisticLock'], respond: Respond<'KvPessimisticLock'>, rpc: RpcHandlerContext): void {
-    const answer = told<readonly LockedKey[], { readonly locked: readonly ReturnType<typeof lockedKey>[] }>(
+    const answer = reply<readonly LockedKey[], { readonly locked: readonly ReturnType<typeof lockedKey>[] }>(
       respond, { locked: [] }, locked => ({ locked: locked.map(lockedKey) }))
     const keys = request.keys.map(({ key }) => key)
     this.#locks.run(request, (done, waitedFor) => {
@@ -395,7 +395,7 @@ class TxnService {
     if (keys.length > 0) {
       const [fate] = fates
       const locks = keys.map(key => ({ key, startTs: fate!.startTs, commitTs: fate!.commitTs }))
-      return this.run(resolveLock, { context, locks, isLite: true }, keys, rpc, toldErrors(respond), true)
+      return this.run(resolveLock, { context, locks, isLite: true }, keys, rpc, replyErrors(respond), true)
     }
     this.#everyPage(context, { startTs: fates.map(({ startTs }) => startTs), forUpdateTsMax: undefined }, respond, (page, done) => {
       const locks = resolvedLocks(page, fates)

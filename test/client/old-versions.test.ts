@@ -28,7 +28,7 @@ async function passed(ts: bigint, msMax = 120_000): Promise<boolean> {
 }
 
 /** Until a store refuses whoever reads below `ts`: PD tells them a little later. */
-async function isTold(ts: bigint): Promise<boolean> {
+async function isEnforced(ts: bigint): Promise<boolean> {
   for (const untilMs = Date.now() + 120_000; Date.now() < untilMs; await pause(50)) {
     const error = await client.snapshot(ts - 1n).get('sleeper/0').then(() => undefined, (thrown: unknown) => thrown)
     if (error instanceof TooOldError && error.safeTs >= ts) return true
@@ -49,7 +49,7 @@ t.test('a slow scan whose versions are collected fails, and never returns a shor
   const scan = async (): Promise<void> => {
     for await (const { value } of client.snapshot(from).scan({ prefix: 'slow/' })) {
       if (Buffer.from(value).toString() !== 'old') throw new Error('another version')
-      if (++seen === 10) t.ok(await isTold(from + 1n))
+      if (++seen === 10) t.ok(await isEnforced(from + 1n))
     }
   }
   await t.rejects(scan(), TooOldError)
@@ -58,7 +58,7 @@ t.test('a slow scan whose versions are collected fails, and never returns a shor
 
 t.test('a transaction below the safe point is never reported as not committed', async t => {
   const startTs = await client.pd.tso(1)
-  t.ok(await isTold(startTs + 1n))
+  t.ok(await isEnforced(startTs + 1n))
   await t.rejects(client.fateOf({ startTs, primary: Buffer.from('forgotten') }), { code: 'TooOld' })
 })
 
@@ -109,7 +109,7 @@ t.test('a barrier keeps what can be read at it, for as long as it is renewed', a
   t.match((await client.pd.getGcStatus()).heldBy, /a-backup: a backup reads/)
   t.equal(Buffer.from((await client.snapshot(from).get('kept'))!).toString(), 'first')
   t.ok(await passed(from), 'its owner says nothing more')
-  t.ok(await isTold(from + 1n))
+  t.ok(await isEnforced(from + 1n))
   await t.rejects(client.snapshot(from).get('kept'), TooOldError)
   await t.rejects(client.pd.setGcBarrier(barrier), /BelowSafePoint/)
 })
@@ -144,7 +144,7 @@ t.test('a watcher that pauses for longer than the GC life time gets one error wi
   for (let count = 0; count < 20; count++) await put()
   const kept = await client.pd.tso(1)
   await client.pd.setGcBarrier({ owner: 'who comes back', ts: kept, ttlMs: 60_000, reason: 'the safe point stands still' })
-  t.ok(await passed(kept - 1n) && await isTold(kept))
+  t.ok(await passed(kept - 1n) && await isEnforced(kept))
   child.kill('SIGCONT')
   t.same(await once(child, 'close'), [0, null])
   const [name, safeTs] = lines.pop()!.split(' ')

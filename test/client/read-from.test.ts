@@ -66,17 +66,17 @@ t.test('a client with zone labels reads from its own zone', async t => {
 t.test('a TiKV client can read from each store with the replica-read flag', async t => {
   const route = (await pd.getRegion(encodeBytes(key('row'))))!
   for (const { storeId, grpcAddress } of cluster.stores) {
-    const door = new GrpcClient<TikvService>(grpcAddress, 'tikvpb.Tikv')
+    const endpoint = new GrpcClient<TikvService>(grpcAddress, 'tikvpb.Tikv')
     const peer = route.region.peers.find(one => one.storeId === storeId)!
     const context: Sent<Context> = {
       regionId: BigInt(route.region.regionId), regionEpoch: { confVer: BigInt(route.region.epoch.confVer), version: BigInt(route.region.epoch.version) },
       peer: { id: BigInt(peer.peerId), storeId: BigInt(storeId) }, apiVersion: 2,
     }
     const read = async (more: Sent<Context>): Promise<Sent<{ readonly value: Uint8Array; readonly regionError?: unknown }>> =>
-      await door.call('KvGet', { context: { ...context, ...more }, key: key('row'), version: await pd.tso(1) })
+      await endpoint.call('KvGet', { context: { ...context, ...more }, key: key('row'), version: await pd.tso(1) })
     t.equal(Buffer.from((await read({ replicaRead: true })).value!).toString(), '19')
     if (storeId !== route.leader!.storeId) t.match(await read({}), { regionError: { notLeader: {} } })
-    door.close()
+    endpoint.close()
   }
 })
 

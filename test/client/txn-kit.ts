@@ -83,8 +83,8 @@ export class TxnWorld {
       const [source, target] = await Promise.all([sourceKey, targetKey].map(async key => (await pd.getRegion(engineKey(key)))?.region))
       if (source !== undefined && target !== undefined) {
         if (source.regionId === target.regionId) return
-        const wish = { kind: 'mergeRegion', regionId: source.regionId, epoch: source.epoch, target: target.regionId } as const
-        await pd.addOperator(wish).catch((error: unknown) => { refusal = error })
+        const manualOperator = { kind: 'mergeRegion', regionId: source.regionId, epoch: source.epoch, target: target.regionId } as const
+        await pd.addOperator(manualOperator).catch((error: unknown) => { refusal = error })
       }
       await this.cluster.pause(100)
     }

@@ -118,11 +118,11 @@ async function transfers(client: KarstClient, who: string, count: number, option
 
 test('bank: the total is constant and reported outcomes are true, while responses are lost and regions move', async t => {
   await healthy.transact(txn => { for (const key of accounts) txn.put(key, String(opening)) })
-  let dice = 7
+  let randomState = 7
   const fates: readonly Fate[] = ['lost', 'broken', 'twice', 'twice']
   const meddle = (): Fate => {
-    dice = (dice * 48_271) % 2_147_483_647
-    return dice % 100 < 8 ? fates[dice % fates.length]! : 'served'
+    randomState = (randomState * 48_271) % 2_147_483_647
+    return randomState % 100 < 8 ? fates[randomState % fates.length]! : 'served'
   }
   const kinds: readonly TxnOptions[] = [{}, { pessimistic: true }, { asyncCommit: false, onePc: false }, { pessimistic: true, asyncCommit: false }]
   let isOver = false

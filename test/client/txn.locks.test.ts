@@ -188,8 +188,8 @@ test('a lock whose request was not awaited belongs to the transaction, and ends 
 
 test('no lock is left after many clients were cut off, gave up or were throttled', async t => {
   const keys = ['storm/a', 'storm/b', 'zstorm/c']
-  let dice = 3
-  const below = (bound: number): number => (dice = (dice * 48_271) % 2_147_483_647) % bound
+  let randomState = 3
+  const below = (bound: number): number => (randomState = (randomState * 48_271) % 2_147_483_647) % bound
   const cut = world.client(() => below(100) < 5 ? 'lost' : 'served')
   await Promise.all(Array.from({ length: 300 }, async (_, at) => {
     await pause(below(1_000))

@@ -246,8 +246,8 @@ test('what is too large is refused where it is written, and the rest can be comm
 
 test('the buffer of a transaction equals a model, over the border of regions', async t => {
   const names = Array.from({ length: 12 }, (_, at) => `${at < 6 ? 'mz' : 'na'}/${at}`)
-  let dice = 11
-  const below = (bound: number): number => (dice = (dice * 48_271) % 2_147_483_647) % bound
+  let randomState = 11
+  const below = (bound: number): number => (randomState = (randomState * 48_271) % 2_147_483_647) % bound
   const model = new Map<string, string>()
   for (let round = 0; round < 12; round++) {
     const txn = client.begin({ pessimistic: round % 3 === 0 })

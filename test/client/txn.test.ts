@@ -158,14 +158,14 @@ test('a deadlock ends in one error with its keys, and transact runs the victim a
   t.equal((reasons[0] as DeadlockError).circle.length, 2)
   await Promise.all([left.rollback(), right.rollback()])
 
-  const told: number[] = []
+  const reported: number[] = []
   const swap = (from: string, to: string): Promise<void> => client.transact(async txn => {
     await txn.getForUpdate(from)
     await txn.getForUpdate(to)
     txn.put(from, String(txn.attempt))
-  }, { pessimistic: true, onRetry: (_, attempts) => { told.push(attempts) } })
+  }, { pessimistic: true, onRetry: (_, attempts) => { reported.push(attempts) } })
   await Promise.all([swap('circle/l', 'circle/r'), swap('circle/r', 'circle/l'), swap('circle/l', 'circle/r'), swap('circle/r', 'circle/l')])
-  t.ok(told.every(attempts => attempts >= 1))
+  t.ok(reported.every(attempts => attempts >= 1))
 })
 
 test('whatever the body throws rolls back', async t => {

@@ -12,14 +12,14 @@ test('a part of a region is watched, with locks just outside of it, while it is 
   let heldUntilMs = 0
   const slow = world.client(name => name === 'KvCommit' && cluster.nowMs < heldUntilMs ? 'broken' : 'served')
   const watch = client.watch({ prefix: 'part/', from: await client.pd.tso(1) })
-  const told: string[] = []
+  const reported: string[] = []
   const marks: bigint[] = []
   const order: bigint[] = []
   const watching = (async () => {
     for await (const { key, value, commitTs } of watch) {
       marks.push(watch.resolvedTs)
       order.push(commitTs)
-      told.push(`${commitTs} ${fromUtf8(key)}=${fromUtf8(value!)}`)
+      reported.push(`${commitTs} ${fromUtf8(key)}=${fromUtf8(value!)}`)
       if (fromUtf8(key) === 'part/end') return
     }
   })()
@@ -65,7 +65,7 @@ test('a part of a region is watched, with locks just outside of it, while it is 
   t.same(order, order.toSorted((left, right) => left < right ? -1 : left > right ? 1 : 0), 'in the order of commits')
   t.same(marks, marks.toSorted((left, right) => left < right ? -1 : left > right ? 1 : 0), 'the mark never goes back')
   t.ok(order.every((commitTs, at) => commitTs > marks[at]!), 'and nothing comes below it')
-  t.equal(new Set(told).size, told.length, 'nothing twice')
-  t.same(written.filter(text => !told.includes(text)), [])
+  t.equal(new Set(reported).size, reported.length, 'nothing twice')
+  t.same(written.filter(text => !reported.includes(text)), [])
   t.ok(held > 5 && written.length > 50, `${held} times locks stood beside it, ${written.length} versions`)
 })

@@ -8,7 +8,7 @@ import { encodeBytes } from '../../src/common/memcomparable.js'
 import { openTable, startCluster } from '../../src/index.js'
 import { eventually } from '../client/table/kit.js'
 import { GrpcClient } from '../gateway/grpc-client.js'
-import { OpenDoor } from '../gateway/open-endpoint.js'
+import { OpenEndpoint } from '../gateway/open-endpoint.js'
 import { useSteadyClock } from '../steady-clock.js'
 import { keyOf, numbersOf, numbersPlan, spanOf, writeRows } from './number-table.js'
 
@@ -19,7 +19,7 @@ const cluster = await startCluster({
   stores: 2, storeConfig: { 'server.grpc-addr': anyPort }, pdConfig: { 'grpc-addr': anyPort, 'replication.max-replicas': 2 },
 })
 await cluster.settled()
-const [endpoint, client] = [await OpenDoor.at(cluster.pdGrpcAddresses[0]!), cluster.client({ timeoutMs: 120_000 })]
+const [endpoint, client] = [await OpenEndpoint.at(cluster.pdGrpcAddresses[0]!), cluster.client({ timeoutMs: 120_000 })]
 const { region, leader } = await endpoint.pd.call('GetRegion', { header: endpoint.members.header, regionKey: encodeBytes(keyOf(1, 0)) })
 const peer = region!.peers.find(({ id }) => id !== leader!.id)!
 const follower = new GrpcClient<TikvService>(cluster.stores.find(({ storeId }) => BigInt(storeId) === peer.storeId)!.grpcAddress, 'tikvpb.Tikv')

@@ -10,7 +10,7 @@ import type { Sent } from '../../src/gateway/grpc/proto-codec.js'
 import { startCluster } from '../../src/server/cluster.js'
 import { eventually, range, Regions } from '../client/table/kit.js'
 import { temporaryFolder } from '../engine/helpers.js'
-import { OpenDoor } from '../gateway/open-endpoint.js'
+import { OpenEndpoint } from '../gateway/open-endpoint.js'
 import { useSteadyClock } from '../steady-clock.js'
 import { call, column, int, text, types } from './evaluate.js'
 import { keyOf, numbersOf, numbersPlan, spanOf, writeRows } from './number-table.js'
@@ -26,7 +26,7 @@ const cluster = await startCluster({
     'raftstore.pd-store-heartbeat-tick-interval': '200ms',
   },
 })
-const [endpoint, regions, client] = [await OpenDoor.at(cluster.pdGrpcAddresses[0]!), new Regions(cluster), cluster.client({ timeoutMs: 120_000 })]
+const [endpoint, regions, client] = [await OpenEndpoint.at(cluster.pdGrpcAddresses[0]!), new Regions(cluster), cluster.client({ timeoutMs: 120_000 })]
 t.teardown(async () => {
   endpoint.close()
   await cluster.close()

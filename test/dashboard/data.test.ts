@@ -43,18 +43,18 @@ t.test('keys are decoded: raw, transactional, TiDB\'s rows and indexes, in both 
 t.test('idle stores are polled only for viewers, busy ones also for the history; viewers share one poll', async t => {
   const board = await boardOf(3, 30)
   await board.run(60)
-  t.same(board.vitalsAsked, [])
+  t.same(board.polledStores, [])
   const region = board.model.regions[0]!
   region.reads = 5
   await board.run(60, () => { for (let count = 0; count < 5; count++) board.gets.observe(3) })
-  t.same([...new Set(board.vitalsAsked)], ['store-1:20160'])
+  t.same([...new Set(board.polledStores)], ['store-1:20160'])
   const { reads, readP50, writeP50 } = await board.ask('series', 'seconds=30')
   t.same([reads, readP50, writeP50], [[5, 5, 5], [3.07, 3.07, 3.07], [null, null, null]])
   region.reads = 0
-  board.vitalsAsked.length = 0
+  board.polledStores.length = 0
   board.gets = new Histogram()
   const [overview] = await Promise.all([board.ask('overview'), board.ask('overview', 'x=1'), board.ask('overview')])
-  t.equal(board.vitalsAsked.length, 3)
+  t.equal(board.polledStores.length, 3)
   t.equal(overview.latest.reads, 0, 'counts that went back are a restart')
   await board.run(30)
   t.equal(board.channelsOpen, 0)
@@ -99,7 +99,7 @@ t.test('a large cluster: maps aggregate and zoom to one region, stores are polle
     await board.run(2)
     t.same([(await board.ask('overview')).storesAsked, board.channelsOpen], [32, 32])
   }
-  t.equal(new Set(board.vitalsAsked).size, 70)
+  t.equal(new Set(board.polledStores).size, 70)
   const causes = [{ kind: 'other', count: 1, text: '\x1b]0;\x07\x9b', isOutage: false, regionIds: [] }]
   const screen = screenOf({ ...await board.ask('overview'), causes }, { columns: 80, rows: 24 })
   t.ok(screen.length === 24 && screen.every(line => line.length <= 80 && !/\p{C}/u.test(line)))

@@ -1,4 +1,4 @@
-/** The dashboard of a playground under load, in Chromium. All is waited for; how soon it comes is judged by `npm run bench:dashboard`. */
+/** The dashboard of a playground under load, in Chromium. The test waits without time limits; speed is measured by `npm run bench:dashboard`. */
 import { deepStrictEqual } from 'node:assert'
 import { createHash } from 'node:crypto'
 import { writeFileSync } from 'node:fs'
@@ -194,7 +194,7 @@ t.test('a slow disk is named', async t => {
 t.test('axe finds nothing serious: light, dark, narrow, with a dialog', async t => {
   await viewer.button('Kill', viewer.card(third)).click()
   await viewer.card(third).getByText(/no answer|disconnected/).waitFor()
-  // A page in the background asks nothing: it holds still while it is judged.
+  // A page in the background sends no requests, so it does not change while it is checked.
   await page.evaluate('void Object.defineProperty(document, "hidden", { value: true })')
   await agree(t, 'light', async () => [await seriousFaults(), []])
   await viewer.button('Dark').click()

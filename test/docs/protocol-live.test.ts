@@ -168,20 +168,20 @@ t.test('a watch, by hand: changes behind a cursor, then the next one', async t =
     txn.put('watched/2', 'two')
   })
   await library.transact(txn => { txn.delete('watched/1') })
-  const told: string[] = []
-  for (let [after, afterKey, rounds] = [from, new Uint8Array(0), 0]; told.length < 3 && rounds < 10; rounds++) {
+  const reported: string[] = []
+  for (let [after, afterKey, rounds] = [from, new Uint8Array(0), 0]; reported.length < 3 && rounds < 10; rounds++) {
     const answer = await theClient().ask(122, txnKey('watched/'), { bytes: engineKey(txnKey('watched/')) }, { bytes: engineKey(txnKey('watched0')) },
       { u64: after }, { bytes: afterKey }, { u64: 0 }, { u32: 1_000 })
     t.notOk(errorOf(answer))
     for (const { key: changed, value } of rowsBlock(answer.vector(1)!)) {
       const commitTs = new DataView(value.buffer, value.byteOffset + 1, 8).getBigUint64(0)
       t.ok(commitTs > from)
-      told.push(`${value[0]} ${new TextDecoder().decode(changed.subarray(4))} ${new TextDecoder().decode(value.subarray(9))}`)
+      reported.push(`${value[0]} ${new TextDecoder().decode(changed.subarray(4))} ${new TextDecoder().decode(value.subarray(9))}`)
     }
     after = answer.big(2)
     afterKey = new Uint8Array(answer.vector(3) ?? [])
   }
-  t.same(told, ['1 watched/1 one', '1 watched/2 two', '2 watched/1 '])
+  t.same(reported, ['1 watched/1 one', '1 watched/2 two', '2 watched/1 '])
 })
 
 t.test('invalid requests get a reason and change nothing', async t => {
@@ -250,9 +250,9 @@ t.test('a malformed frame closes only its connection, with a reason', async t =>
     early.sendFrames(frame(96, 1, body()))
     await within(early.closed, 'a request before Hello')
     t.equal(early.protocolErrors.length, 1, early.protocolErrors.join())
-    const stranger = await PageSocket.open(address, { ...clientHello, clusterId: theClient().clusterId ^ 1n })
-    await within(stranger.closed, 'another cluster id')
-    t.match(stranger.protocolErrors, [/cluster/])
+    const foreign = await PageSocket.open(address, { ...clientHello, clusterId: theClient().clusterId ^ 1n })
+    await within(foreign.closed, 'another cluster id')
+    t.match(foreign.protocolErrors, [/cluster/])
     const future = await PageSocket.open(address, { ...clientHello, protocolVersion: 2 })
     await within(future.closed, 'another version')
     t.match(future.protocolErrors, [/version/])

@@ -20,7 +20,7 @@ function send(address: string, bytes: Uint8Array): Promise<void> {
 t.test('garbage on every port', async t => {
   const { cluster, connection } = await startProcesses(t)
   const random = new SimRandom(seed, 'garbage')
-  const doors = cluster.nodes.map(node => node.address)
+  const endpoints = cluster.nodes.map(node => node.address)
   const addresses = cluster.nodes.flatMap(node => [node.address, node.statusAddress])
   for (let round = 0; round < 30; round++) {
     await Promise.all(addresses.map(address => send(address, random.bytes(1 + round * 97))))
@@ -30,7 +30,7 @@ t.test('garbage on every port', async t => {
   await Promise.all(addresses.map(address => send(address, request.subarray(0, 40))))
   // Behind a good upgrade: noise as WebSocket frames, as karst frames, and as bodies.
   for (let round = 0; round < 20; round++) {
-    await Promise.all(doors.map(async address => {
+    await Promise.all(endpoints.map(async address => {
       const noise = await PageSocket.open(address)
       if (round % 3 === 0) noise.sendRaw(random.bytes(500))
       else if (round % 3 === 1) noise.sendFrames(random.bytes(24 + round * 13))

@@ -8,7 +8,7 @@ import { Cf } from '../../src/engine/api.js'
 import { BatchWriter } from '../../src/engine/batch-writer.js'
 import { openRocksEngine } from '../../src/engine/rocks-engine.js'
 import type { RocksEngine } from '../../src/engine/rocks-engine.js'
-import { dice, flushed, ingested, key, nextTurn, text } from './helpers.js'
+import { seededRandom, flushed, ingested, key, nextTurn, text } from './helpers.js'
 
 const [folder, scenario, count] = process.argv.slice(2) as [string, string, string]
 
@@ -49,7 +49,7 @@ const scenarios: Record<string, (engine: RocksEngine, round: number) => Promise<
   },
   /** Starts operations in random order. The round is the seed. */
   async mixed(engine, round) {
-    const random = dice(round)
+    const random = seededRandom(round)
     const pending: Promise<void>[] = []
     const operations: ((cf: Cf) => unknown)[] = [
       cf => engine.compact(cf, emptyBytes, emptyBytes),

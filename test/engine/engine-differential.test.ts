@@ -11,14 +11,14 @@ import { MemEngine } from '../../src/engine/mem-engine.js'
 import { openRocksEngine } from '../../src/engine/rocks-engine.js'
 import type { RocksEngine } from '../../src/engine/rocks-engine.js'
 import { rounds } from '../long.js'
-import { crashRocks, dice, flushed, submitted, temporaryFolder } from './helpers.js'
+import { crashRocks, seededRandom, flushed, submitted, temporaryFolder } from './helpers.js'
 
 const operationsMin = rounds(60_000, 1_000_000)
 const families = [Cf.Default, Cf.Lock, Cf.Write, Cf.Raft] as const
-type Dice = ReturnType<typeof dice>
+type Rng = ReturnType<typeof seededRandom>
 
 /** Small alphabets, so that keys meet: prefixes of each other, 0x00 and 0xff, and 8-byte tails as in the write CF. */
-function randomKey(random: Dice): Uint8Array {
+function randomKey(random: Rng): Uint8Array {
   if (random.below(3) > 0) {
     const number = random.below(4000)
     return Uint8Array.of(107, number >> 8, number & 0xff)
@@ -28,7 +28,7 @@ function randomKey(random: Dice): Uint8Array {
   return bytes
 }
 
-function randomEnd(random: Dice, start: Uint8Array): Uint8Array {
+function randomEnd(random: Rng, start: Uint8Array): Uint8Array {
   const pick = random.below(40)
   if (pick === 0) return emptyBytes
   if (pick < 20 && start.length === 3) {
@@ -45,7 +45,7 @@ class Pair {
   readonly memory = new MemEngine({ defer: run => setImmediate(run) })
   snapshots: [EngineSnapshot, EngineSnapshot][] = []
 
-  constructor(readonly random: Dice) {
+  constructor(readonly random: Rng) {
     this.rocks = openRocksEngine({ path: this.#folder.path, memtableBytes: 64 << 20 })
   }
 
@@ -159,7 +159,7 @@ function differsAnywhere(rocks: EngineReader, memory: EngineReader): string | un
 }
 
 async function run(t: Test, seed: number): Promise<number> {
-  const random = dice(seed)
+  const random = seededRandom(seed)
   const pair = new Pair(random)
   const report = (step: number, found: string | undefined): void => {
     if (found !== undefined) t.fail(`seed ${seed} step ${step}: ${found}`)

@@ -78,7 +78,7 @@ export function describeLog(log: RaftLog): string {
 }
 
 /** mulberry32: every random test prints its seed. */
-export function dice(seed: number): { below: (bound: number) => number; float: () => number } {
+export function seededRandom(seed: number): { below: (bound: number) => number; float: () => number } {
   let state = seed >>> 0
   const float = (): number => {
     state = (state + 0x6d2b79f5) >>> 0

@@ -10,7 +10,7 @@ import type { RaftLog } from '../../src/engine/api.js'
 import { openNativeRaftLog } from '../../src/engine/native-raft-log.js'
 import { openRocksEngine } from '../../src/engine/rocks-engine.js'
 import { rounds } from '../long.js'
-import { dice, temporaryFolder, text } from './helpers.js'
+import { seededRandom, temporaryFolder, text } from './helpers.js'
 import { dataOf, entriesOf, lastOf, regionCount } from './log-child.js'
 
 const kills = rounds(10, 200)
@@ -60,17 +60,17 @@ function wrongLog(log: RaftLog): string | undefined {
 }
 
 async function lane(t: Test, seed: number): Promise<void> {
-  const random = dice(seed)
+  const random = seededRandom(seed)
   const folder = temporaryFolder()
   let durable = 0
   let flushed = 0
   for (let round = 0; round < kills / lanes && t.passing(); round++) {
     // Every other life gets somewhere, however slow the disk is.
-    const told = await killOne(folder.path, random.below(40), round % 2 * 3)
+    const reported = await killOne(folder.path, random.below(40), round % 2 * 3)
     const name = `seed ${seed} round ${round}`
-    if (!told.opened || told.errors !== '') t.fail(`${name}: ${told.errors}`)
-    durable = Math.max(durable, told.durable)
-    flushed = Math.max(flushed, told.flushed)
+    if (!reported.opened || reported.errors !== '') t.fail(`${name}: ${reported.errors}`)
+    durable = Math.max(durable, reported.durable)
+    flushed = Math.max(flushed, reported.flushed)
     const log = openNativeRaftLog({ dir: join(folder.path, 'log'), segmentBytes: 32 << 10, cacheBytesMax: 0 })
     if (lastOf(log) < durable) t.fail(`${name}: log ends at ${lastOf(log)}, ${durable} was durable`)
     const wrong = wrongLog(log)

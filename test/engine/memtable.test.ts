@@ -7,14 +7,14 @@ import { Cf } from '../../src/engine/api.js'
 import { BatchWriter } from '../../src/engine/batch-writer.js'
 import { openRocksEngine } from '../../src/engine/rocks-engine.js'
 import { rounds } from '../long.js'
-import { dice, temporaryFolder } from './helpers.js'
+import { seededRandom, temporaryFolder } from './helpers.js'
 import type { Job } from './scan-worker.js'
 
 const all = { cf: Cf.Default, start: emptyBytes, end: emptyBytes, rowsMax: 1e9, bytesMax: 1e12 }
 
 /** Keys that share much, little or nothing with their neighbours, one the beginning of another, in no order. */
 function keysOf(count: number): Uint8Array[] {
-  const random = dice(7)
+  const random = seededRandom(7)
   const keys = new Map<string, Buffer>()
   const heads = ['', 'a', 'table-of-a-very-long-name-that-all-its-rows-begin-with/and-a-second-part/', '\u0000\u0000\u0000', 'zz']
   while (keys.size < count) {
@@ -47,7 +47,7 @@ void t.test('a reader in another thread sees each row that existed at its start,
   const engine = openRocksEngine({ path: folder.path })
   const job: Job = { path: folder.path, kind: 'watch', snapshot: 0, cancelToken: 0 }
   const worker = new Worker(fileURLToPath(new URL('./scan-worker.js', import.meta.url)), { workerData: job })
-  const told: Promise<unknown> = new Promise((resolve, reject) => {
+  const reported: Promise<unknown> = new Promise((resolve, reject) => {
     worker.once('message', resolve)
     worker.once('error', reject)
   })
@@ -59,7 +59,7 @@ void t.test('a reader in another thread sees each row that existed at its start,
     if (at % 2_000 === 0) await new Promise(resolve => { setImmediate(resolve) })
   }
   engine.write(new BatchWriter().put(Cf.Lock, Buffer.from('end'), emptyBytes).finish())
-  t.match(await told, { rows: keys.length, mistakes: 0 })
+  t.match(await reported, { rows: keys.length, mistakes: 0 })
   await engine.close()
   folder.remove()
 })

@@ -9,7 +9,7 @@ import { MemRaftLog } from '../../src/engine/mem-raft-log.js'
 import { openNativeRaftLog } from '../../src/engine/native-raft-log.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import {
-  describeLog, dice, durable, entries, entry, hard, key, region, show, temporaryFolder, text,
+  describeLog, seededRandom, durable, entries, entry, hard, key, region, show, temporaryFolder, text,
 } from './helpers.js'
 import type { Test } from 'tap'
 
@@ -309,7 +309,7 @@ for (const [name, make] of subjects) {
 
     check('random histories read back the same', async (t, first, subject) => {
       const seed = 4711
-      const random = dice(seed)
+      const random = seededRandom(seed)
       let log = first
       const model = new MemRaftLog({ schedule: run => run() })
       for (let step = 0; step < 1500; step++) {
@@ -343,7 +343,7 @@ for (const [name, make] of subjects) {
   })
 }
 
-function randomOp(random: ReturnType<typeof dice>, model: RaftLog, id: ReturnType<typeof region>, step: number,
+function randomOp(random: ReturnType<typeof seededRandom>, model: RaftLog, id: ReturnType<typeof region>, step: number,
   ops: ((batch: LogBatch) => void)[]): void {
   const known = model.region(id) ?? { truncatedIndex: 0, lastIndex: 0 }
   const pick = random.below(100)

@@ -115,7 +115,7 @@ void t.test('a changed byte before the durable end is an error that names the re
   const log = open(dir)
   const { whole } = await build(log)
   const first = groupsOf(dir).find(group => group.records > 0)!
-  let told = 0
+  let reported = 0
   let unharmed = 0
   for (let at = 0; at < first.bytes; at++) {
     copyLog(dir, copy)
@@ -130,10 +130,10 @@ void t.test('a changed byte before the durable end is an error that names the re
       if (!(error instanceof LogCorruptionError)) throw error
       const named = error.regions.includes(region(1)) || error.everyRegion
       if (!named) t.fail(`region 1 is not named at ${at}: ${error.message}`)
-      told++
+      reported++
     }
   }
-  t.ok(told > first.bytes - 32 && unharmed < 32, `told ${told}, unharmed ${unharmed}`)
+  t.ok(reported > first.bytes - 32 && unharmed < 32, `told ${reported}, unharmed ${unharmed}`)
   await log.close()
   folder.remove()
 })

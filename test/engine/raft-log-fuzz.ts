@@ -8,13 +8,13 @@ import type { NativeRaftLog } from '../../src/engine/native-raft-log.js'
 import { addon } from '../../src/engine/native.js'
 import { groupHeaderBytes, groupsOf, keyedSeal, plainSeal, segmentFiles, writeHeader } from './log-files.js'
 import type { GroupFields, Seal } from './log-files.js'
-import { describeLog, dice, durable, entries, hard, key, region } from './helpers.js'
+import { describeLog, seededRandom, durable, entries, hard, key, region } from './helpers.js'
 
 const segmentBytes = 4096
 const u64Max = 0xffff_ffff_ffff_ffffn
 
-type Dice = ReturnType<typeof dice>
-const pick = <T>(random: Dice, list: readonly T[]): T => list[random.below(list.length)]!
+type Rng = ReturnType<typeof seededRandom>
+const pick = <T>(random: Rng, list: readonly T[]): T => list[random.below(list.length)]!
 
 export interface LogFuzzOutcome {
   readonly tails: number
@@ -45,7 +45,7 @@ interface Victim {
   readonly incarnation: number
 }
 
-async function makeVictim(dir: string, random: Dice): Promise<Victim> {
+async function makeVictim(dir: string, random: Rng): Promise<Victim> {
   mkdirSync(dir)
   const log = open(dir)
   await durable(log, batch => {
@@ -65,14 +65,14 @@ async function makeVictim(dir: string, random: Dice): Promise<Victim> {
   }
 }
 
-function hostileSeal(random: Dice, segment: number): Seal {
+function hostileSeal(random: Rng, segment: number): Seal {
   const epoch = random.below(8) === 0 ? segment + random.below(3) : segment
   if (random.below(2) === 0) return plainSeal(epoch)
   const word = (): bigint => BigInt(Math.floor(random.float() * 2 ** 32)) << 32n | BigInt(Math.floor(random.float() * 2 ** 32))
   return keyedSeal(random.below(3) === 0 ? { low: 0n, high: 0n } : { low: word(), high: word() }, epoch)
 }
 
-function hostileFields(random: Dice, victim: Victim, at: number, bodyBytes: number, records: number): GroupFields {
+function hostileFields(random: Rng, victim: Victim, at: number, bodyBytes: number, records: number): GroupFields {
   const own = BigInt(victim.segment) << 32n | BigInt(at)
   return {
     bodyBytes, records, flags: pick(random, [0, 0, 1, 2, 4, 8]),
@@ -95,7 +95,7 @@ function writeRecord(to: Buffer, at: number, seal: Seal, kind: number): void {
 }
 
 /** Fills the tail with groups, whole or not, from some place on. @returns how many headers */
-function poison(random: Dice, bytes: Buffer, victim: Victim): number {
+function poison(random: Rng, bytes: Buffer, victim: Victim): number {
   let headers = 0
   const step = pick(random, [8, 8, 56, 104, 1])
   let at = victim.end + pick(random, [0, 0, 0, 8 * random.below(16), random.below(100)])
@@ -111,7 +111,7 @@ function poison(random: Dice, bytes: Buffer, victim: Victim): number {
   return headers
 }
 
-async function attack(random: Dice, victim: Victim, livesOn: boolean): Promise<number> {
+async function attack(random: Rng, victim: Victim, livesOn: boolean): Promise<number> {
   const poisoned = Buffer.from(victim.files.get(victim.lastFile)!)
   const headers = poison(random, poisoned, victim)
   for (const name of segmentFiles(victim.dir)) if (!victim.files.has(name)) rmSync(join(victim.dir, name))
@@ -145,10 +145,10 @@ export async function fuzzLog({ seed, count, onProgress }: LogFuzzOptions): Prom
   let victim: Victim | undefined
   try {
     for (let i = 0; i < count; i++) {
-      const random = dice(seed + i)
+      const random = seededRandom(seed + i)
       if (victim === undefined || i % 1000 === 0) {
         if (victim !== undefined) rmSync(victim.dir, { recursive: true })
-        victim = await makeVictim(join(folder, String(i)), dice(seed + i))
+        victim = await makeVictim(join(folder, String(i)), seededRandom(seed + i))
       }
       const started = performance.now()
       try {

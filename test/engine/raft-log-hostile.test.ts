@@ -120,9 +120,9 @@ void t.test('no two logs have one secret; without its secret a log is refused', 
   writeFileSync(path, newer)
   t.throws(() => open(one), { code: 'corruption', message: /newer karst/ })
   copyFileSync(join(two, 'SECRET-KEY.seg'), path)
-  const stranger = open(one)
-  t.same(stranger.regions(), [], 'groups of another log are nobody\'s')
-  await stranger.close()
+  const foreign = open(one)
+  t.same(foreign.regions(), [], 'groups of another log are nobody\'s')
+  await foreign.close()
   folder.remove()
 })
 

@@ -1,9 +1,9 @@
-/** A cluster as a client of TiKV finds it: by PD's door, then by those of the stores. */
+/** A cluster as a client of TiKV finds it: through PD's gRPC endpoint, then through those of the stores. */
 import t from 'tap'
 import { useSteadyClock } from '../steady-clock.js'
 import { Health } from './health.js'
 import { answersOf, GrpcClient } from './grpc-client.js'
-import { key, OpenDoor } from './open-endpoint.js'
+import { key, OpenEndpoint } from './open-endpoint.js'
 import { encodeBytes } from '../../src/common/memcomparable.js'
 import type { ClusterService, KVService } from '../../src/gateway/generated/etcdserverpb.js'
 import type { KeyspaceService } from '../../src/gateway/generated/keyspacepb.js'
@@ -18,16 +18,16 @@ useSteadyClock()
 const anyPort = '127.0.0.1:0'
 const cluster = await startCluster({ stores: 1, storeConfig: { 'server.grpc-addr': anyPort }, pdConfig: { 'grpc-addr': anyPort, 'gc.life-time': '0ms' } })
 t.teardown(() => cluster.close())
-const door = cluster.pdGrpcAddresses[0]!
-const open = await OpenDoor.at(door)
+const endpoint = cluster.pdGrpcAddresses[0]!
+const open = await OpenEndpoint.at(endpoint)
 t.teardown(() => { open.close() })
 const { pd, tikv, store, members: { header, leader }, timestamp, contextOf } = open
 const raw = (name: string): Buffer => Buffer.from(`r\0\0\0${name}`)
 
 t.test('members and stores advertise their gRPC addresses, which are healthy', async t => {
-  t.same(leader?.clientUrls, [`http://${door}`])
+  t.same(leader?.clientUrls, [`http://${endpoint}`])
   t.equal(store.address, cluster.stores[0]?.grpcAddress)
-  t.ok(await Health.isServing(door))
+  t.ok(await Health.isServing(endpoint))
   t.ok(await Health.isServing(store.address))
   t.equal((await pd.call('GetStore', { header, storeId: store.id })).store?.address, store.address)
   await t.rejects(pd.call('GetStore', { header, storeId: 99n }), /invalid store ID 99, not found/)
@@ -46,7 +46,7 @@ t.test('a read index covers earlier writes', async t => {
 
 t.test('PD has its pages at the same port; a store has none', async t => {
   const page = async (path: string): Promise<Record<string, unknown>> =>
-    await (await fetch(`http://${door}/pd/api/v1/${path}`)).json() as Record<string, unknown>
+    await (await fetch(`http://${endpoint}/pd/api/v1/${path}`)).json() as Record<string, unknown>
   t.match(await page('regions'), { count: Number, regions: [{ id: Number }] })
   t.match(await page('min-resolved-ts'), { min_resolved_ts: Number, is_real_time: Boolean })
   await t.rejects(fetch(`http://${store.address}/`))
@@ -193,9 +193,9 @@ t.test('the external timestamp grows, up to the present', async t => {
 })
 
 t.test('PD stores metadata for clients', async t => {
-  const etcd = new GrpcClient<KVService>(door, 'etcdserverpb.KV')
-  const members = new GrpcClient<ClusterService>(door, 'etcdserverpb.Cluster')
-  const keyspaces = new GrpcClient<KeyspaceService>(door, 'keyspacepb.Keyspace')
+  const etcd = new GrpcClient<KVService>(endpoint, 'etcdserverpb.KV')
+  const members = new GrpcClient<ClusterService>(endpoint, 'etcdserverpb.Cluster')
+  const keyspaces = new GrpcClient<KeyspaceService>(endpoint, 'keyspacepb.Keyspace')
   t.teardown(() => {
     for (const client of [etcd, members, keyspaces]) client.close()
   })
@@ -206,7 +206,7 @@ t.test('PD stores metadata for clients', async t => {
   t.same(kv?.value, Buffer.from('42'))
   t.ok(head!.revision === kv!.modRevision && kv!.modRevision > 0n)
   t.same((await etcd.call('Range', { key: safePoint, rangeEnd: Buffer.from('z') })).kvs, [kv])
-  t.same((await members.call('MemberList', {})).members[0]?.clientURLs, [`http://${door}`])
+  t.same((await members.call('MemberList', {})).members[0]?.clientURLs, [`http://${endpoint}`])
   t.match((await keyspaces.call('LoadKeyspace', { header, name: 'DEFAULT' })).keyspace, { id: 0, state: 0 })
   t.equal((await keyspaces.call('LoadKeyspace', { header, name: 'other' })).header?.error?.type, 9)
 })
@@ -223,7 +223,7 @@ t.test('safe points: the lowest one counts, and none goes back', async t => {
   t.equal((await pd.call('UpdateGCSafePoint', { header, safePoint: 15n })).newSafePoint, 15n)
   t.equal((await pd.call('UpdateGCSafePoint', { header, safePoint: 12n })).newSafePoint, 15n)
   t.equal((await pd.call('GetGCSafePoint', { header })).safePoint, 15n)
-  const etcd = new GrpcClient<KVService>(door, 'etcdserverpb.KV')
+  const etcd = new GrpcClient<KVService>(endpoint, 'etcdserverpb.KV')
   t.teardown(() => { etcd.close() })
   const saved = async (): Promise<string> => {
     const { kvs: [kv] } = await etcd.call('Range', { key: Buffer.from('/tidb/store/gcworker/saved_safe_point') })

@@ -10,17 +10,17 @@ import { answersOf, GrpcClient } from './grpc-client.js'
 /** A key of a transaction, as clients of TiKV send it. */
 export const key = (name: string): Buffer => Buffer.from(`x\0\0\0${name}`)
 
-/** PD and the only store of a cluster, by their doors. */
-export class OpenDoor {
+/** PD and the only store of a cluster, through their gRPC endpoints. */
+export class OpenEndpoint {
   private constructor(
     readonly pd: GrpcClient<PDService>, readonly tikv: GrpcClient<TikvService>, readonly members: GetMembersResponse, readonly store: Store,
   ) {}
 
-  static async at(pdAddress: string): Promise<OpenDoor> {
+  static async at(pdAddress: string): Promise<OpenEndpoint> {
     const pd = new GrpcClient<PDService>(pdAddress, 'pdpb.PD')
     const members = await pd.call('GetMembers', {})
     const [store] = (await pd.call('GetAllStores', { header: members.header })).stores
-    return new OpenDoor(pd, new GrpcClient<TikvService>(store!.address, 'tikvpb.Tikv'), members, store!)
+    return new OpenEndpoint(pd, new GrpcClient<TikvService>(store!.address, 'tikvpb.Tikv'), members, store!)
   }
 
   readonly timestamp = async (): Promise<bigint> => {

@@ -1,19 +1,19 @@
-/** Transactions at the door for TiKV's clients: what has gone wrong elsewhere when requests came late, twice, or with nonsense in them. */
+/** Transactions through the gRPC gateway: what has gone wrong elsewhere when requests came late, twice, or with nonsense in them. */
 import t from 'tap'
 import type { PrewriteResponse } from '../../src/gateway/generated/kvrpcpb.js'
 import { startCluster } from '../../src/server/cluster.js'
 import { useSteadyClock } from '../steady-clock.js'
-import { key, OpenDoor } from './open-endpoint.js'
+import { key, OpenEndpoint } from './open-endpoint.js'
 
 useSteadyClock()
 
 const anyPort = '127.0.0.1:0'
 const cluster = await startCluster({ stores: 1, storeConfig: { 'server.grpc-addr': anyPort }, pdConfig: { 'grpc-addr': anyPort } })
 t.teardown(() => cluster.close())
-const door = await OpenDoor.at(cluster.pdGrpcAddresses[0]!)
-t.teardown(() => { door.close() })
-const { tikv, timestamp } = door
-const context = await door.contextOf(key(''))
+const endpoint = await OpenEndpoint.at(cluster.pdGrpcAddresses[0]!)
+t.teardown(() => { endpoint.close() })
+const { tikv, timestamp } = endpoint
+const context = await endpoint.contextOf(key(''))
 const [Put, hour] = [0, 3_600_000n << 18n]
 
 interface Kind { readonly useAsyncCommit?: boolean; readonly tryOnePc?: boolean }
@@ -53,8 +53,8 @@ t.test('an async commit in progress on one key of a hundred hides none of the ot
       // A lock is told as one of the pairs, or instead of all of them: then the client comes again.
       if (error !== undefined) met++
       else {
-        const told = pairs.map(pair => Buffer.from(pair.error?.locked?.key ?? pair.key).toString('latin1', 4)).sort().join()
-        if (told !== all) t.equal(told, all)
+        const reported = pairs.map(pair => Buffer.from(pair.error?.locked?.key ?? pair.key).toString('latin1', 4)).sort().join()
+        if (reported !== all) t.equal(reported, all)
       }
     }
   }

@@ -1,4 +1,4 @@
-// Clients that ask and do not read: together they hold a bounded part of a door's memory, and others are served.
+// Clients that do not read their responses hold a bounded part of a gRPC server's memory, and others are served.
 import { connect as connectHttp2 } from 'node:http2'
 import type { ClientHttp2Session } from 'node:http2'
 import { createServer } from 'node:net'
@@ -30,7 +30,7 @@ const env = {
   setTimer: () => ({ cancel: () => {} }),
 } as unknown as Env
 
-/** A door behind which every key has a value, and one a long one. */
+/** A gRPC server on which every key has a value, and one key a long value. */
 async function open(): Promise<{ readonly address: string; readonly answers: ResponseBudget }> {
   const answers = new ResponseBudget(env, bytesMax)
   const calls = new StoreCalls({

@@ -21,7 +21,7 @@ const bytes = (text: string): Buffer => Buffer.from(text)
 const none = Buffer.alloc(0)
 const textOf = (key: Uint8Array | undefined): string => Buffer.from(key ?? none).toString()
 
-interface Doors {
+interface Endpoints {
   readonly pd: GrpcClient<PDService>
   readonly tikv: GrpcClient<TikvService>
   readonly keyspaces: GrpcClient<KeyspaceService>
@@ -29,12 +29,12 @@ interface Doors {
   timestamp(): Promise<bigint>
 }
 
-async function open(t: Test, hasTtl: boolean): Promise<Doors> {
+async function open(t: Test, hasTtl: boolean): Promise<Endpoints> {
   const storeConfig = { 'server.grpc-addr': anyPort, 'storage.api-version': 1, 'storage.enable-ttl': hasTtl }
   const cluster = await startCluster({ stores: 1, storeConfig, pdConfig: { 'grpc-addr': anyPort } })
-  const door = cluster.pdGrpcAddresses[0]!
-  const pd = new GrpcClient<PDService>(door, 'pdpb.PD')
-  const keyspaces = new GrpcClient<KeyspaceService>(door, 'keyspacepb.Keyspace')
+  const endpoint = cluster.pdGrpcAddresses[0]!
+  const pd = new GrpcClient<PDService>(endpoint, 'pdpb.PD')
+  const keyspaces = new GrpcClient<KeyspaceService>(endpoint, 'keyspacepb.Keyspace')
   const { header } = await pd.call('GetMembers', {})
   const [store] = (await pd.call('GetAllStores', { header })).stores
   t.same(store!.labels, [])
@@ -59,15 +59,15 @@ async function open(t: Test, hasTtl: boolean): Promise<Doors> {
 }
 
 /** What PD tells of the regions there are. */
-async function boundaries({ pd }: Doors, decode: (key: Uint8Array) => string): Promise<string> {
+async function boundaries({ pd }: Endpoints, decode: (key: Uint8Array) => string): Promise<string> {
   const { regions } = await pd.call('ScanRegions', {})
   return regions.map(({ region }) => `${decode(region!.startKey)}-${decode(region!.endKey)}`).join(' ')
 }
 
 t.test('raw keys and boundaries have no prefix', async t => {
-  const doors = await open(t, false)
-  const { tikv, contextOf } = doors
-  t.equal(await boundaries(doors, textOf), '-')
+  const endpoints = await open(t, false)
+  const { tikv, contextOf } = endpoints
+  t.equal(await boundaries(endpoints, textOf), '-')
   const names = ['a', 'b', 'longer than eight bytes', 'x\0\0\0y', '\xff\xff']
   const context = await contextOf(none)
   for (const name of names) t.same(await tikv.call('RawPut', { context, key: bytes(name), value: bytes(name) }), {})
@@ -85,19 +85,19 @@ t.test('raw keys and boundaries have no prefix', async t => {
   t.same(regions.map(({ startKey, endKey }) => [textOf(startKey), textOf(endKey)]), [['', 'm'], ['m', '']])
   const { regionError } = await tikv.call('RawGet', { context, key: bytes('a') })
   t.same(regionError?.epochNotMatch?.currentRegions.map(({ startKey }) => textOf(startKey)).sort(), ['', 'm'])
-  await waitFor('PD hears of the split', patienceMs, async () => await boundaries(doors, textOf) === '-m m-' || undefined)
+  await waitFor('PD hears of the split', patienceMs, async () => await boundaries(endpoints, textOf) === '-m m-' || undefined)
   t.equal((await contextOf(bytes('z'))).regionId, regions[1]!.id)
   t.equal((await contextOf(bytes('a'))).regionId, regions[0]!.id)
-  await doors.pd.call('SplitRegions', { splitKeys: [bytes('c')] })
-  t.equal(await boundaries(doors, textOf), '-c c-m m-')
+  await endpoints.pd.call('SplitRegions', { splitKeys: [bytes('c')] })
+  t.equal(await boundaries(endpoints, textOf), '-c c-m m-')
   t.match((await tikv.call('RawPut', { context, key: bytes('k'), value: none, ttl: 5n })).regionError?.message, /TTL is not enabled/)
   t.match((await tikv.call('RawGet', { context: { ...context, apiVersion: 2 }, key: bytes('k') })).regionError?.message, /API version 1/)
-  t.match((await doors.keyspaces.call('LoadKeyspace', { name: 'DEFAULT' })).header?.error?.message, /API version 1/)
+  t.match((await endpoints.keyspaces.call('LoadKeyspace', { name: 'DEFAULT' })).header?.error?.message, /API version 1/)
 })
 
 t.test('transactional keys have no prefix, and their boundaries are memcomparable', async t => {
-  const doors = await open(t, false)
-  const { tikv, contextOf, timestamp } = doors
+  const endpoints = await open(t, false)
+  const { tikv, contextOf, timestamp } = endpoints
   const context = await contextOf(encodeBytes(bytes('a')))
   const names = ['a', 'b', 'longer than eight bytes', 'z']
   const startVersion = await timestamp()
@@ -117,9 +117,9 @@ t.test('transactional keys have no prefix, and their boundaries are memcomparabl
   t.same(await scan({ reverse: true }), [...names].reverse())
   t.same((await tikv.call('KvBatchGet', { context, keys, version: await timestamp() })).pairs.map(({ key }) => textOf(key)), names)
   await tikv.call('SplitRegion', { context, splitKeys: [bytes('m')] })
-  await doors.pd.call('SplitRegions', { splitKeys: [encodeBytes(bytes('c'))] })
+  await endpoints.pd.call('SplitRegions', { splitKeys: [encodeBytes(bytes('c'))] })
   const [m, c] = [textOf(encodeBytes(bytes('m'))), textOf(encodeBytes(bytes('c')))]
-  t.equal(await boundaries(doors, textOf), `-${c} ${c}-${m} ${m}-`)
+  t.equal(await boundaries(endpoints, textOf), `-${c} ${c}-${m} ${m}-`)
 })
 
 t.test('with TTL raw keys expire, and there are no transactions', async t => {

@@ -48,13 +48,13 @@ t.test('a response may end within a transaction, with a cursor', t => {
   log.begin(tsAt(1))
   for (const name of ['a', 'b', 'c']) log.apply(put(name, tsAt(2), name))
   log.resolve(tsAt(3))
-  const told: string[] = []
+  const reported: string[] = []
   for (let cursor: Cursor = afterAll(tsAt(1)), rounds = 0; rounds < 4; rounds++) {
     const { changes, next } = log.after(cursor, all, all, 1)
-    told.push(...textsOf(changes))
+    reported.push(...textsOf(changes))
     cursor = next
   }
-  t.same(told, ['2 a=a', '2 b=b', '2 c=c'])
+  t.same(reported, ['2 a=a', '2 b=b', '2 c=c'])
   t.end()
 })
 
@@ -86,19 +86,19 @@ t.test('old changes are found among versions, in the same order and with the sam
     }
   }
   for (const bytesMax of [1, 300, 1e6]) {
-    const told: string[] = []
+    const reported: string[] = []
     for (let cursor: Cursor = afterAll(tsAt(1)); cursor.ts < tsAt(59) || cursor.key.length > 0;) {
       const past = new PastChanges(cursor, tsAt(59), engineKey('a'), engineKey('e'), bytesMax)
       while (!past.isDone) past.take(past.look(engine))
       for (const backlog = past.result; backlog.covers(cursor);) {
         const { changes, next } = backlog.after(cursor, 200)
         const keyOf = (change: Change): Uint8Array => versionKey(change.engineKey, change.commitTs)
-        told.push(...textsOf(changes.map(change => changeOf(keyOf(change), engine.get(Cf.Write, keyOf(change))!)!)))
+        reported.push(...textsOf(changes.map(change => changeOf(keyOf(change), engine.get(Cf.Write, keyOf(change))!)!)))
         cursor = next
-        if (bytesMax === 1e6 && told.length > 20) backlog.halve()
+        if (bytesMax === 1e6 && reported.length > 20) backlog.halve()
       }
     }
-    t.same(told, expected, `${bytesMax} bytes at a time`)
+    t.same(reported, expected, `${bytesMax} bytes at a time`)
   }
   t.end()
 })

@@ -100,9 +100,9 @@ t.test('rollbacks and Lock records are collected, and transactions that began be
 })
 
 t.test('a record that a late rewrite restored is invisible to all valid readers', async t => {
-  const ghost = at(20, { ...put(19), hasOverlappedRollback: true, gcFence: ts(30n) })
-  t.equal(verdicts(30, ghost, at(10, put(9))), 'end drop')
-  t.equal(verdicts(29, ghost, at(10, put(9))), 'keep drop', 'below its fence it counts')
+  const resurrected = at(20, { ...put(19), hasOverlappedRollback: true, gcFence: ts(30n) })
+  t.equal(verdicts(30, resurrected, at(10, put(9))), 'end drop')
+  t.equal(verdicts(29, resurrected, at(10, put(9))), 'keep drop', 'below its fence it counts')
 })
 
 t.test('the target of last-change is kept, or is a collected Delete', async t => {

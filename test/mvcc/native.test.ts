@@ -169,19 +169,19 @@ void t.test('random reads of random histories', { timeout: 24 * 3_600_000 }, asy
 })
 
 /** More keys and locks than the native reader takes in one go. */
-const crowd = 90
+const historyCount = 90
 
 void t.test('long scans over the histories of many keys', { timeout: 24 * 3_600_000 }, async t => {
   for (let seed = firstSeed; seed < firstSeed + Math.ceil(histories / 10_000) && t.passing(); seed++) {
     await withEngine(engine => {
       const random = seededRandom(seed)
-      const rooms = Array.from({ length: crowd }, (_, at) => new Room(at))
+      const rooms = Array.from({ length: historyCount }, (_, at) => new Room(at))
       const written = rooms.map(room => randomHistories(random).map(each => room.history(each)))
       const records = written.flatMap(recordsOf)
       write(engine, records, true)
       const reference = engineWith(records)
       for (let i = 0; i < 30 && t.passing(); i++) {
-        const { start, end, ...read } = randomScan(random, random.below(2) === 0 ? written.flat() : written[random.below(crowd)]!)
+        const { start, end, ...read } = randomScan(random, random.below(2) === 0 ? written.flat() : written[random.below(historyCount)]!)
         const isWide = random.below(2) === 0
         const keysMax = random.below(2) === 0 ? read.keysMax : 100 + random.below(600)
         const scan = { ...read, keysMax, start: isWide ? emptyBytes : start, end: isWide ? emptyBytes : end }

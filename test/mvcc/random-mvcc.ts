@@ -68,17 +68,17 @@ export function randomHistory(random: Random, key: Uint8Array): KeyHistory {
     writes.unshift({ commitTs, write })
     change = isData ? changeAt(commitTs, 1) : change.versions === 0 ? change : { ts: change.ts, versions: change.versions + 1 }
   }
-  return { key, lock: randomLock(random, key, longValues), writes: withGhost(random, writes), longValues }
+  return { key, lock: randomLock(random, key, longValues), writes: withResurrected(random, writes), longValues }
 }
 
 /** Sometimes GC has taken away what a fence speaks of, and a late replica has brought the older record back. */
-function withGhost(random: Random, writes: { commitTs: Ts; write: Write }[]): readonly { commitTs: Ts; write: Write }[] {
+function withResurrected(random: Random, writes: { commitTs: Ts; write: Write }[]): readonly { commitTs: Ts; write: Write }[] {
   const isData = ({ write }: { write: Write }): boolean => write.type === WriteType.Put || write.type === WriteType.Delete
-  const ghost = writes.findIndex((each, at) => at > 0 && isData(each))
-  if (ghost < 0 || random.below(4) !== 0) return writes
-  const fence = writes.slice(0, ghost).findLast(isData)?.commitTs
+  const resurrected = writes.findIndex((each, at) => at > 0 && isData(each))
+  if (resurrected < 0 || random.below(4) !== 0) return writes
+  const fence = writes.slice(0, resurrected).findLast(isData)?.commitTs
   if (fence === undefined) return writes
-  const [{ commitTs, write }] = writes.slice(ghost) as [{ commitTs: Ts; write: Write }]
+  const [{ commitTs, write }] = writes.slice(resurrected) as [{ commitTs: Ts; write: Write }]
   return [{ commitTs, write: { ...write, hasOverlappedRollback: true, gcFence: fence } }]
 }
 

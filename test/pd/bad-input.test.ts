@@ -13,8 +13,8 @@ t.test('each is refused with a kind, and with what is allowed', t => play(t, { m
   const [place, nobody, peer] = [{ regionId: id, epoch }, storeId(999), peers[1]!]
   const labels = (prefix: string): Record<string, string> => Object.fromEntries(Array.from({ length: 40 }, (_, at) => [prefix + at, 'v']))
   const refused = async (asked: Promise<unknown>, message: RegExp, kind = 'InvalidArgument'): Promise<void> => {
-    const told = await asked.then(() => 'taken', (error: unknown) => `${(error as PdRefusedError).error?.kind}: ${(error as Error).message}`)
-    t.match(told, new RegExp(`^${kind}: .*${message.source}`))
+    const reported = await asked.then(() => 'taken', (error: unknown) => `${(error as PdRefusedError).error?.kind}: ${(error as Error).message}`)
+    t.match(reported, new RegExp(`^${kind}: .*${message.source}`))
   }
   const noStore = /no store 999; there are \d+, \d+, \d+/
   await refused(pd.putStore({ ...store, storeId: nobody, state: 'offline' }), noStore)

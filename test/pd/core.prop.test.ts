@@ -10,7 +10,7 @@ import { keyBytes, keyText } from '../../src/pd/core/key-text.js'
 import { RegionTree } from '../../src/pd/core/region-tree.js'
 import { fc } from '../fast-check.js'
 import { rounds } from '../long.js'
-import { Group, World, ask, dice } from './kit.js'
+import { Group, World, ask, seededRandom } from './kit.js'
 import { beat, peer, region, store } from './samples.js'
 
 const anyStore = fc.record({
@@ -120,7 +120,7 @@ t.test('the region tree agrees with a list: puts, overlaps, stale heartbeats, lo
   let stale = 0
   const seeds = rounds(6, 30)
   for (let seed = 1; seed <= seeds; seed++) {
-    const random = dice(seed)
+    const random = seededRandom(seed)
     const below = (bound: number): number => Math.floor(random() * bound)
     const tree = new RegionTree()
     const naive = new NaiveTree()
@@ -170,7 +170,7 @@ t.test('the region tree agrees with a list: puts, overlaps, stale heartbeats, lo
 })
 
 t.test('ids are never given twice, over two proposers and lost windows', async t => {
-  const random = dice(3)
+  const random = seededRandom(3)
   const state = new ClusterState()
   let allocators = [new IdAllocator(10), new IdAllocator(10)]
   const seen = new Set<number>()

@@ -32,8 +32,8 @@ t.test('the safe point advances to its target, up to the lowest barrier, and nev
 
 t.test('barriers that cannot be kept, or would keep everything, are refused', async t => {
   const gc = new GcState()
-  const refusal = (...wish: Parameters<typeof barrier>): unknown => {
-    const result = gc.setBarrier(barrier(...wish), 1_000)
+  const refusal = (...args: Parameters<typeof barrier>): unknown => {
+    const result = gc.setBarrier(barrier(...args), 1_000)
     return result.ok ? 'set' : result.error
   }
   t.match(refusal('x', 0), { kind: 'InvalidArgument', reason: /needs a timestamp above 0/ })

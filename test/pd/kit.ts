@@ -9,7 +9,7 @@ import { createPdNode } from '../../src/pd/pd-node.js'
 import type { PdNode } from '../../src/pd/pd-node.js'
 
 /** mulberry32 */
-export function dice(seed: number): () => number {
+export function seededRandom(seed: number): () => number {
   let state = seed >>> 0
   return () => {
     state = (state + 0x6d2b79f5) >>> 0
@@ -31,7 +31,7 @@ export class World {
   /** Steps that nodes take on their way. */
   onFailpoint: ((node: string, name: string) => void) | undefined
 
-  constructor(seed: number) { this.random = dice(seed) }
+  constructor(seed: number) { this.random = seededRandom(seed) }
 
   at(atMs: number, run: () => void): Timer {
     const event: Event = { atMs: Math.max(atMs, this.nowMs), order: this.#order++, run, isCancelled: false }

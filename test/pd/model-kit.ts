@@ -40,7 +40,7 @@ export class Model extends PdModel {
     return result.value
   }
 
-  steer(action: string, scheduler: string, more: Partial<SchedulingRequest> = {}): void { this.must('ChangeScheduling', wish(action, scheduler, more)) }
+  steer(action: string, scheduler: string, more: Partial<SchedulingRequest> = {}): void { this.must('ChangeScheduling', command(action, scheduler, more)) }
   explain(subject: string, name: string | number): Explanation { return this.must('Explain', { subject, name: String(name) }) }
   status({ storeId }: ModelStore): StoreStatus { return this.must('GetScheduling', {}).stores.find(one => one.storeId === storeId)! }
 
@@ -63,7 +63,7 @@ export class Model extends PdModel {
   movesOf(of: ModelMove['of']): readonly ModelMove[] { return this.groups.moves.filter(move => move.of === of) }
 }
 
-export const wish = (action: string, scheduler: string, more: Partial<SchedulingRequest> = {}): SchedulingRequest =>
+export const command = (action: string, scheduler: string, more: Partial<SchedulingRequest> = {}): SchedulingRequest =>
   ({ action, scheduler, start: emptyBytes, end: emptyBytes, storeId: 0, limit: 0, ...more })
 
 export const rangeOf = (values: readonly number[]): number => Math.max(...values) - Math.min(...values)

@@ -5,7 +5,7 @@ import { ClusterState, idsPerCommandMax } from '../../src/pd/core/cluster-state.
 import { rebuildPd } from '../../src/pd/core/rebuild.js'
 import type { Rebuild } from '../../src/pd/core/rebuild.js'
 import type { StoreSurvey } from '../../src/wire/messages.js'
-import { Model, wish } from './model-kit.js'
+import { Model, command } from './model-kit.js'
 import { peer, region, store } from './samples.js'
 
 const nowMs = 1_800_000_000_000
@@ -37,7 +37,7 @@ t.test('with all stores present and consistent, there are no warnings, and ids a
   t.same(state.apply({ kind: 'registerStore', store: store(2, { address: 'new' }), incarnation: 201, previous: [200] }), { ok: true, value: 0 })
   t.match(state.apply({ kind: 'registerStore', store: store(4), incarnation: 1, previous: [] }), {
     ok: false, error: { reason: /store 4 had no replica when PD was rebuilt, and may be a tombstone/ },
-  }, 'who was buried does not come back because PD forgot it')
+  }, 'a tombstone store cannot rejoin although PD has forgotten it')
   t.same(state.apply({ kind: 'putStore', store: store(parts.idBound + 1) }), { ok: true, value: 0 })
 })
 
@@ -73,7 +73,7 @@ t.test('its pause can be ended although stores that were started since remember 
   const model = new Model(0)
   model.pd.state = ClusterState.rebuild(rebuild(survey(1, [left, right])).parts, new Map(), [])
   model.pd.changeLeader()
-  t.match(model.ask('ChangeScheduling', wish('add', 'shuffle-leader')), { error: { kind: 'Unimplemented' } })
+  t.match(model.ask('ChangeScheduling', command('add', 'shuffle-leader')), { error: { kind: 'Unimplemented' } })
   model.steer('resume', 'all')
   t.notOk(model.pd.state.scheduling.isPaused)
 })

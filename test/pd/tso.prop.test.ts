@@ -3,7 +3,7 @@ import { logicalMax, TsoOracle } from '../../src/pd/core/tso.js'
 import type { TsoBatch, TsoNow } from '../../src/pd/core/tso.js'
 import { fc } from '../fast-check.js'
 import { rounds } from '../long.js'
-import { Group, World, ask, dice, mustOk } from './kit.js'
+import { Group, World, ask, seededRandom, mustOk } from './kit.js'
 import type { Member } from './kit.js'
 
 const config = { saveIntervalMs: 3_000, forwardJumpMsMax: 1_000 }
@@ -12,7 +12,7 @@ const value = (physicalMs: number, logical: number): number => (physicalMs % 1e9
 
 /** Runs one oracle after another over one durable bound; returns the first pair that does not grow. */
 function fallback(seed: number, steps: number, Oracle = TsoOracle): string | undefined {
-  const random = dice(seed)
+  const random = seededRandom(seed)
   const below = (bound: number): number => Math.floor(random() * bound)
   let durable = 0
   let last = 0
@@ -190,7 +190,7 @@ t.test('a new leader trusts the bound, plus the time since the old leader\'s las
 
 t.test('physical never runs faster than twice the time from what was believable, and never stands still', async t => {
   fc.assert(fc.property(fc.integer(), seed => {
-    const random = dice(seed)
+    const random = seededRandom(seed)
     const oracle = new TsoOracle(config)
     let now = { wallMs: 1e10, monotonicMs: 0 }
     oracle.begin(1e10 - 1_000, now, 100)
@@ -240,7 +240,7 @@ interface Report { readonly answered: number; readonly leaders: number; readonly
 
 /**
  * Clients ask any member for timestamps while members die, are cut off (also one way), and their clocks jump. A request
- * that began after another was answered must get more: judged over all members.
+ * that began after another was answered must get more: checked over all members.
  */
 function history(seed: number, rounds: number): Report {
   const world = new World(seed)

@@ -45,7 +45,7 @@ t.test('asked at a follower, which passes it on', async t => {
   t.equal(state(network), leads(1))
 })
 
-t.test('with checkQuorum: the others vote although they hear their leader', async t => {
+t.test('with checkQuorum: the others vote although their leader is active', async t => {
   const network = led({ checkQuorum: true })
   for (const node of network.nodes.values()) node.raft.randomizedElectionTicks = 10 + node.id
   network.node(2).ticks(10)

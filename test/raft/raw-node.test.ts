@@ -1,4 +1,4 @@
-// The door: Ready and advance, storage messages, results.
+// The public interface: Ready and advance, storage messages, results.
 import t from 'tap'
 import { emptyBytes, fromUtf8, utf8 } from '../../src/common/bytes.js'
 import {

@@ -135,7 +135,7 @@ t.test('restore with learners: they are learners, and know it', async t => {
   const node = follower(3, confState([1, 2], [3]), { learners: [3] })
   t.equal(node.raft.isLearner, true)
   t.same(node.raft.tracker.config.learners.ids, [3])
-  t.equal(follower(3, confState([1, 2], [3]), { learners: [] }).raft.isLearner, true, 'a stranger may become one')
+  t.equal(follower(3, confState([1, 2], [3]), { learners: [] }).raft.isLearner, true, 'a non-member may become one')
 })
 
 t.test('restore in the middle of a joint change', async t => {

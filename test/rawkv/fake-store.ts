@@ -28,7 +28,7 @@ export class MapReader implements EngineReader {
   /** What reads fail with. */
   failure: StorageError | undefined
   /** No thread takes a read. */
-  isCrowded = false
+  isOverloaded = false
   later: (run: () => void) => void = run => { queueMicrotask(run) }
   readonly scans: ScanOptions[] = []
   readonly #lent = new Lent()
@@ -88,7 +88,7 @@ export class MapReader implements EngineReader {
 
   /** Found at once, told later: what is written meanwhile is not seen. */
   #later<T>(found: T, done: ReadDone<T>): PendingRead | undefined {
-    if (this.isCrowded) return undefined
+    if (this.isOverloaded) return undefined
     const { failure } = this
     this.later(() => { done(failure ? err(failure) : ok(found)) })
     return { cancel: () => {} }

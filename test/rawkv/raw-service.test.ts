@@ -201,13 +201,13 @@ t.test('too many concurrent reads get a busy error; damage is reported to the st
   const context = contextOf(1)
   await put('a', 'A')
   store.reader.isCold = true
-  store.reader.isCrowded = true
+  store.reader.isOverloaded = true
   const busy = { error: { kind: 'ServerIsBusy', reason: 'too many reads are waiting for the disk' } }
   t.match(await call('RawGet', { context, key: k('a') }), busy)
   t.match(await call('RawGetTtl', { context, key: k('a') }), busy)
   t.match(await call('RawBatchGet', { context, keys: packed([k('a')]), prefixWelcome: false }), busy)
   t.equal(await rows('a', 'z', { region: 1 }), 'ServerIsBusy')
-  store.reader.isCrowded = false
+  store.reader.isOverloaded = false
   store.reader.failure = new StorageError('corruption', 'block checksum mismatch')
   for (const isCold of [true, false]) {
     store.reader.isCold = isCold

@@ -5,7 +5,7 @@ import type { KvPair } from '../../src/gateway/generated/kvrpcpb.js'
 import type * as karst from '../../src/index.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import { bytes, EtcdClient, text } from '../gateway/etcd/etcd-client.js'
-import { OpenDoor } from '../gateway/open-endpoint.js'
+import { OpenEndpoint } from '../gateway/open-endpoint.js'
 
 export type Rows = [key: string, value: string][]
 
@@ -48,7 +48,7 @@ export async function karstContentsOf({ connect }: Pick<typeof karst, 'connect'>
 
 /** All transactional keys of API V1, which is what TiDB uses. The cluster has one store. */
 async function scanTidb(pdAddress: string): Promise<KvPair[]> {
-  const endpoint = await OpenDoor.at(pdAddress)
+  const endpoint = await OpenEndpoint.at(pdAddress)
   try {
     const [all, version] = [[] as KvPair[], await endpoint.timestamp()]
     for (let startKey: Uint8Array = bytes(''); ;) {

@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { loopbackPorts } from '../../src/server/network/loopback-ports.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import { bytes, EtcdClient, prefixed, text } from '../gateway/etcd/etcd-client.js'
-import { OpenDoor } from '../gateway/open-endpoint.js'
+import { OpenEndpoint } from '../gateway/open-endpoint.js'
 import { Node, Nodes, runCli } from './nodes.js'
 import { buildRelease, currentRoot } from './releases.js'
 import type { ReleaseName } from './releases.js'
@@ -38,20 +38,20 @@ function startLoad(clients: readonly EtcdClient[]) {
 }
 
 async function readKept(pdAddress: string, key: Buffer, isNew: boolean): Promise<string> {
-  const door = await OpenDoor.at(pdAddress)
+  const endpoint = await OpenEndpoint.at(pdAddress)
   try {
-    const context = await door.contextOf(key)
+    const context = await endpoint.contextOf(key)
     if (isNew) {
       const mutations = [{ key, value: bytes('kept') }]
-      await door.tikv.call('KvPrewrite', { context, mutations, primaryLock: key, startVersion: await door.timestamp(), tryOnePc: true })
+      await endpoint.tikv.call('KvPrewrite', { context, mutations, primaryLock: key, startVersion: await endpoint.timestamp(), tryOnePc: true })
     }
-    const version = await door.timestamp()
-    const { value, error, regionError } = await door.tikv.call('KvGet', { context, key, version })
-    const { pairs } = await door.tikv.call('KvScan', { context, startKey: key.subarray(0, 4), limit: 9, version })
+    const version = await endpoint.timestamp()
+    const { value, error, regionError } = await endpoint.tikv.call('KvGet', { context, key, version })
+    const { pairs } = await endpoint.tikv.call('KvScan', { context, startKey: key.subarray(0, 4), limit: 9, version })
     if (regionError !== undefined) throw new Error(regionError.message)
     return error?.abort ?? `${text(value)} ${pairs.map(pair => text(pair.value)).join()}`
   } finally {
-    door.close()
+    endpoint.close()
   }
 }
 

@@ -104,11 +104,11 @@ t.test('what was opened is closed in the opposite order, once, also behind a fai
 })
 
 t.test('preferred ports are used if they are free, and no port is returned twice', async t => {
-  const [wished = 0] = await loopbackPorts([0])
-  t.strictSame(await loopbackPorts([wished]), [wished])
-  const many = await loopbackPorts(Array.from({ length: 40 }, () => wished))
+  const [preferred = 0] = await loopbackPorts([0])
+  t.strictSame(await loopbackPorts([preferred]), [preferred])
+  const many = await loopbackPorts(Array.from({ length: 40 }, () => preferred))
   t.equal(new Set(many).size, 40)
-  t.equal(many.filter(port => port === wished).length, 1)
+  t.equal(many.filter(port => port === preferred).length, 1)
 })
 
 t.test('reserved ports are not given to another process, nor twice to this one', async t => {

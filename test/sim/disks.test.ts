@@ -35,13 +35,13 @@ t.test('no kind of read returns a damaged row, and the rows around it stay reada
     t.equal(reader.tryGet(Cf.Default, utf8('b')), 'cold')
     t.equal(reader.tryMultiGet(Cf.Default, PackedKeys.of([utf8('b')]), 1_000), 'cold')
     t.equal(reader.tryScan(all), 'cold')
-    const told: unknown[] = []
-    const done: ReadDone<unknown> = found => { told.push(found) }
+    const reported: unknown[] = []
+    const done: ReadDone<unknown> = found => { reported.push(found) }
     reader.getLater(Cf.Default, utf8('b'), 10, done)
     reader.multiGetLater(Cf.Default, PackedKeys.of([utf8('b')]), 1_000, done)
     reader.scanLater(all, done)
     run()
-    t.match(told, Array.from({ length: 3 }, () => ({ ok: false, error: damaged })))
+    t.match(reported, Array.from({ length: 3 }, () => ({ ok: false, error: damaged })))
     t.equal(fromUtf8(reader.get(Cf.Default, utf8('c'))!), '2')
     t.equal(reader.scan({ ...all, end: utf8('b') }).rows.length, 1)
   }

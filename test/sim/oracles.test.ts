@@ -1,4 +1,4 @@
-// The judges are judged: each rule, broken by hand, is noticed; what is allowed is let pass.
+// Tests of the oracles: each deliberate violation of a rule is detected, and allowed behaviour passes.
 import t from 'tap'
 import { utf8 } from '../../src/common/bytes.js'
 import { logIndex, peerId, regionId, storeId, term } from '../../src/common/ids.js'
@@ -34,7 +34,7 @@ const hard = (inTerm: number, vote: number, commit: number): { term: ReturnType<
 const entries = (from: number, terms: number[], data = '', type: EntryType = EntryType.Normal): Entry[] =>
   terms.map((one, at) => entry({ term: one, index: from + at }, type, utf8(data)))
 
-/** A node's log whose writes are durable at once and shown to the judge, as SimDisk does. */
+/** A node's log whose writes are durable at once and passed to the oracle, as SimDisk does. */
 class Node {
   readonly log = new MemRaftLog({ schedule: run => { run() } })
   constructor(readonly safety: RaftSafety, readonly name: string) {}

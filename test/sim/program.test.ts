@@ -113,7 +113,7 @@ t.test('explicit dates and the console are allowed', async t => {
 })
 
 t.test('with simulated globals an ordinary program runs as it is', async t => {
-  const told: string[] = []
+  const reported: string[] = []
   const program: Act = async ({ log, clock }) => {
     const before = Date.now()
     const timer = setInterval(() => { log(`tick ${Math.random()} ${randomUUID()}`) }, 1_000)
@@ -122,11 +122,11 @@ t.test('with simulated globals an ordinary program runs as it is', async t => {
     assert.ok(Date.now() - before >= 3_500 && new Date().getTime() === clock.now())
     await new Promise(resolve => { setImmediate(resolve) })
   }
-  const options = { ...calm, globals: 'simulated', print: (line: string) => { told.push(line) } } as const
+  const options = { ...calm, globals: 'simulated', print: (line: string) => { reported.push(line) } } as const
   const { hash } = await simulate(options, program)
   t.equal((await simulate(options, program)).hash, hash)
-  t.equal(told.length, 6)
-  t.same(told.slice(0, 3), told.slice(3))
+  t.equal(reported.length, 6)
+  t.same(reported.slice(0, 3), reported.slice(3))
   t.match((await failureOf(options, () => { setTimeout(() => { throw new Error('nobody catches it') }, 5); return new Promise(() => {}) })).message,
     'Error: nobody catches it')
 })

@@ -133,12 +133,12 @@ t.test('KeyNotInRegion names one of the requested keys', t => {
   const last = keys[1]!
   const end = new Uint8Array(last.length + 1)
   end.set(last)
-  const told: unknown[] = []
+  const reported: unknown[] = []
   leader.store!.read(cluster.context(left!), { start: keys[0]!, end, single: false, last }, result => {
-    told.push(result.ok ? 'ok' : result.error)
+    reported.push(result.ok ? 'ok' : result.error)
   })
   cluster.world.runFor(100)
-  t.match(told, [{ kind: 'KeyNotInRegion', key: last, endKey: boundary }])
+  t.match(reported, [{ kind: 'KeyNotInRegion', key: last, endKey: boundary }])
   t.end()
 })
 

@@ -10,7 +10,7 @@ import type { Machine } from './kit.js'
 import { StoreCluster } from './kit.js'
 
 // Stores alone, without PD, wire and client library, on virtual time: clients and operators at work while stores die, links
-// break, regions split and members change. The whole cluster is judged by `karst sim`; this is the short way to a store bug.
+// break, regions split and members change. The whole cluster is checked by `karst sim`; this is the short way to a store bug.
 
 const keys = Array.from({ length: 12 }, (_, at) => `k${String(at).padStart(2, '0')}`)
 const storesMax = 4

@@ -1,4 +1,4 @@
-// What a request may say beside its region: whom it means, how urgent it is, who may answer. The store's door judges all of it.
+// What a request may say beside its region: whom it means, how urgent it is, who may answer. The store validates all of it.
 import t from 'tap'
 import { emptyBytes, utf8 } from '../../src/common/bytes.js'
 import type { ServerError } from '../../src/common/errors.js'
@@ -44,37 +44,37 @@ class Endpoint {
 }
 
 t.test('a request with another store, term or key layout gets an error', t => {
-  const door = new Endpoint()
-  const { id } = door.leader
-  const leads = term(door.cluster.term(door.leader))
-  t.equal(door.read({ storeId: id, term: leads, apiVersion: 2 }), 'ok')
-  t.same(door.read({ storeId: storeId(77) }), { kind: 'StoreNotMatch', requestStoreId: 77, actualStoreId: id })
-  t.same(door.read({ term: term(leads - 1) }), { kind: 'StaleCommand' }, 'the leadership that it knew is over')
-  t.match(door.read({ apiVersion: 1 }), { kind: 'InvalidArgument', reason: /API version 2/ })
-  t.same(door.write({ term: term(leads - 1) }).outcome, { kind: 'StaleCommand' }, 'writes go through the same door')
+  const endpoint = new Endpoint()
+  const { id } = endpoint.leader
+  const leads = term(endpoint.cluster.term(endpoint.leader))
+  t.equal(endpoint.read({ storeId: id, term: leads, apiVersion: 2 }), 'ok')
+  t.same(endpoint.read({ storeId: storeId(77) }), { kind: 'StoreNotMatch', requestStoreId: 77, actualStoreId: id })
+  t.same(endpoint.read({ term: term(leads - 1) }), { kind: 'StaleCommand' }, 'the leadership that it knew is over')
+  t.match(endpoint.read({ apiVersion: 1 }), { kind: 'InvalidArgument', reason: /API version 2/ })
+  t.same(endpoint.write({ term: term(leads - 1) }).outcome, { kind: 'StaleCommand' }, 'writes get the same check')
   t.end()
 })
 
 t.test('only leaders serve reads: a follower names its leader, and refuses stale reads without a safe timestamp', t => {
-  const door = new Endpoint()
-  const follower = door.cluster.machines.find(machine => machine !== door.leader)!
-  t.equal(door.read({ readMode: 'replica' }), 'ok')
-  t.match(door.read({ readMode: 'replica' }, follower), { kind: 'NotLeader', leader: { storeId: door.leader.id } })
-  for (const machine of [door.leader, follower]) {
-    t.same(door.read({ readMode: 'stale' }, machine), { kind: 'DataIsNotReady', regionId: 1, peerId: 0, safeTs: ts(0n) })
+  const endpoint = new Endpoint()
+  const follower = endpoint.cluster.machines.find(machine => machine !== endpoint.leader)!
+  t.equal(endpoint.read({ readMode: 'replica' }), 'ok')
+  t.match(endpoint.read({ readMode: 'replica' }, follower), { kind: 'NotLeader', leader: { storeId: endpoint.leader.id } })
+  for (const machine of [endpoint.leader, follower]) {
+    t.same(endpoint.read({ readMode: 'stale' }, machine), { kind: 'DataIsNotReady', regionId: 1, peerId: 0, safeTs: ts(0n) })
   }
   t.end()
 })
 
 t.test('low-priority requests are refused when half of the in-flight limit is used', t => {
-  const door = new Endpoint({ writesPendingBytesMax: 10_000 })
-  const first = door.write({}, 6_000)
-  t.match(door.write({ priority: 'low' }).outcome, { kind: 'ServerIsBusy', reason: /too many bytes/ })
-  const urgent = [door.write({ priority: 'normal' }), door.write({ priority: 'high' })]
-  door.cluster.world.until(() => urgent.every(one => one.outcome !== undefined), 5_000)
+  const endpoint = new Endpoint({ writesPendingBytesMax: 10_000 })
+  const first = endpoint.write({}, 6_000)
+  t.match(endpoint.write({ priority: 'low' }).outcome, { kind: 'ServerIsBusy', reason: /too many bytes/ })
+  const urgent = [endpoint.write({ priority: 'normal' }), endpoint.write({ priority: 'high' })]
+  endpoint.cluster.world.until(() => urgent.every(one => one.outcome !== undefined), 5_000)
   t.same([first, ...urgent].map(one => one.outcome), ['ok', 'ok', 'ok'])
-  const later = door.write({ priority: 'low' })
-  door.cluster.world.until(() => later.outcome !== undefined, 5_000)
+  const later = endpoint.write({ priority: 'low' })
+  endpoint.cluster.world.until(() => later.outcome !== undefined, 5_000)
   t.equal(later.outcome, 'ok')
   t.end()
 })

@@ -68,7 +68,7 @@ export class StoreCluster implements Pick<StorePd, 'askSplit'> {
   /** PD says of no digest that it knows the same. */
   pdForgets = false
   /** All regions of which PD was told, in order. */
-  readonly told: RegionId[] = []
+  readonly reportedRegions: RegionId[] = []
   readonly fatal: string[] = []
   /** Sees every raft message that leaves a store. */
   onSend: ((envelope: RaftEnvelope) => void) | undefined
@@ -237,9 +237,9 @@ export class StoreCluster implements Pick<StorePd, 'askSplit'> {
         for (const beat of beats) {
           this.shapes.set(beat.region.regionId, beat.region)
           this.beats.set(beat.region.regionId, beat)
-          this.told.push(beat.region.regionId)
+          this.reportedRegions.push(beat.region.regionId)
         }
-        // What PD wishes for a region that has nothing to say comes with the answer to the digest.
+        // The operators of a region that sends no heartbeats come with the response to the digest.
         const wanted = this.operators.filter(one => led !== undefined || beats.some(beat => beat.region.regionId === one.regionId))
         const isKnown = led && !this.pdForgets
         later(() => { done(wanted, isKnown) })

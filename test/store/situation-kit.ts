@@ -34,7 +34,7 @@ export class Stores extends StoreCluster {
   }
 
   /** PD tells the leader at once, and again until it is done. */
-  wish(operator: Operator, isDone: () => boolean): void {
+  runOperator(operator: Operator, isDone: () => boolean): void {
     this.operators.push(operator)
     this.leader(operator.regionId)!.store!.onPdForgot()
     this.must(operator.kind, isDone)
@@ -56,18 +56,18 @@ export class Stores extends StoreCluster {
 
   merge(source: number, target: number): void {
     const store = this.elect(target).id
-    this.wish({ kind: 'mergeRegion', ...this.placeOf(source), target: regionId(target) }, () => this.infoOn(store, source) === undefined)
+    this.runOperator({ kind: 'mergeRegion', ...this.placeOf(source), target: regionId(target) }, () => this.infoOn(store, source) === undefined)
     this.world.runFor(100)
     this.shapes.delete(regionId(source))
   }
 
   addLearner(id: number, store: number): void {
     const peer = { peerId: peerId(this.nextId++), storeId: storeId(store), role: 'learner' } as const
-    this.wish({ kind: 'addLearner', ...this.placeOf(id), peer }, () => this.#peer(id, store) !== undefined)
+    this.runOperator({ kind: 'addLearner', ...this.placeOf(id), peer }, () => this.#peer(id, store) !== undefined)
   }
 
   remove(id: number, store: number): void {
-    this.wish({ kind: 'removePeer', ...this.placeOf(id), peer: this.#peer(id, store)! }, () => this.#peer(id, store) === undefined)
+    this.runOperator({ kind: 'removePeer', ...this.placeOf(id), peer: this.#peer(id, store)! }, () => this.#peer(id, store) === undefined)
   }
 
   change(id: number, joining: readonly number[], leaving: readonly number[]): Operator {

@@ -1,4 +1,4 @@
-/** What has gone wrong with regions in other databases (SITUATIONS.md): merges, ghosts, sleep, joint changes, transfers, mass starts. */
+/** What has gone wrong with regions in other databases (SITUATIONS.md): merges, stale peers, hibernation, joint changes, transfers, mass starts. */
 import t from 'tap'
 import type { Test } from 'tap'
 import { utf8 } from '../../src/common/bytes.js'
@@ -26,7 +26,7 @@ t.test('a replica that has applied nothing of a merge that was rolled back does 
     const { version } = stores.region(source).epoch
     stores.keeps = envelope => envelope.regionId === 1
     stores.on(1).store!.splitRegion(stores.context(stores.region()), [utf8('x')], () => {})
-    stores.wish({ kind: 'mergeRegion', ...stores.placeOf(source), target: regionId(1) }, () => stores.region(source).epoch.version > version)
+    stores.runOperator({ kind: 'mergeRegion', ...stores.placeOf(source), target: regionId(1) }, () => stores.region(source).epoch.version > version)
     stores.keeps = undefined
     stores.must('a rollback', () => stores.region(source).epoch.version === version + 2)
     const keys = names('c', 100)
@@ -144,7 +144,7 @@ t.test('a stale peer is notified by the region that has its keys now, when all p
   stores.remove(source, 4)
   for (const id of [source, 1]) {
     for (const store of [5, 6, 7]) stores.addLearner(id, store)
-    stores.wish(stores.change(id, [5, 6, 7], [1, 2, 3]), () => (stores.leader(id)?.id ?? 0) > 4 && !isJoint(stores.region(id).peers))
+    stores.runOperator(stores.change(id, [5, 6, 7], [1, 2, 3]), () => (stores.leader(id)?.id ?? 0) > 4 && !isJoint(stores.region(id).peers))
     for (const store of [1, 2, 3]) stores.remove(id, store)
   }
   stores.merge(source, 1)
@@ -214,7 +214,7 @@ t.test('the leader dies in a joint configuration, without requests: the next one
     const stores = withLearners(t, seed)
     const { confVer } = stores.region().epoch
     stores.world.onFailpoint = (node, name) => { if (node === 'store-1' && name === 'store.joint-entered') stores.isolate(1) }
-    stores.wish(stores.change(1, [4, 5], [2, 3]), () => isJoint(stores.region().peers))
+    stores.runOperator(stores.change(1, [4, 5], [2, 3]), () => isJoint(stores.region().peers))
     stores.kill(stores.on(1))
     t.ok(stores.world.until(() => isLedAs(stores, ({ epoch }) => epoch.confVer === confVer + 2), 5_000), `seed ${seed}`)
   }
@@ -231,7 +231,7 @@ t.test('a joint entry that the next leader inherits is not left while only the n
   stores.keeps = ({ to, message }) => to.storeId === 3 ? message.entries.some(({ index }) => index >= jointIndex)
     : to.storeId === 1 && message.type === MessageType.AppendResponse && message.index >= jointIndex
   const change = stores.change(1, [4, 5], [3])
-  stores.wish(change, () => [2, 4, 5].every(store => stores.infoOn(store, 1)!.lastIndex === jointIndex))
+  stores.runOperator(change, () => [2, 4, 5].every(store => stores.infoOn(store, 1)!.lastIndex === jointIndex))
   stores.kill(stores.on(1))
   stores.must('the next leader', () => stores.leader()?.id === 2)
   t.notOk(stores.world.until(() => [2, 4, 5].some(store => stores.infoOn(store, 1)!.committed >= jointIndex), 10_000))
@@ -343,7 +343,7 @@ t.test('only a demoted leader knows that the joint configuration was left, and i
   // Store 2 leads in, and proposes to leave; it hears no answer to that.
   const leaveIndex = stores.infoOn(2, 1)!.lastIndex + 3
   stores.keeps = ({ message }) => message.type === MessageType.AppendResponse && message.index >= leaveIndex
-  stores.wish(stores.change(1, [3], [1]), () => stores.infoOn(1, 1)!.lastIndex === leaveIndex)
+  stores.runOperator(stores.change(1, [3], [1]), () => stores.infoOn(1, 1)!.lastIndex === leaveIndex)
   // Store 1 leads next, commits that, and tells nobody; nor does anybody get its last write.
   stores.keeps = ({ from, message: { type, commit, entries } }) => from.storeId !== 1 ? type === MessageType.PreVote
     : commit >= leaveIndex || entries.some(({ index }) => index > leaveIndex + 1)

@@ -1,4 +1,4 @@
-/** Who may ask for what: strangers, stores in each other's name, and raft that no raft would write. */
+/** Access control: unauthenticated clients, stores that use another's id, and invalid Raft messages. */
 import t from 'tap'
 import { copyBytes, emptyBytes } from '../../src/common/bytes.js'
 import { logIndex, peerId, storeId, term } from '../../src/common/ids.js'
@@ -94,32 +94,32 @@ const meta: StoreMeta = {
 }
 
 t.test('a client may send client requests, but none of those between nodes', async t => {
-  const door = await new Endpoint().listen()
+  const endpoint = await new Endpoint().listen()
   for (const name of names) {
-    const heard = door.ask(hello('client'), name, requests[name][0] as Requests[typeof name])
+    const heard = endpoint.ask(hello('client'), name, requests[name][0] as Requests[typeof name])
     const isDenied = peersOnly.includes(name) || name === 'PutStore'
     t.equal(heard, isDenied ? 'PermissionDenied' : 'ok', name)
   }
-  t.same(door.served, names.filter(name => !peersOnly.includes(name) && name !== 'PutStore'))
-  const wish = { store: { ...meta, state: 'offline' as const }, force: false, incarnation: 0, previous: [] }
-  t.equal(door.ask(hello('client'), 'PutStore', wish), 'ok', 'what an operator decides')
-  t.equal(door.ask(hello('client'), 'PutStore', { store: meta, force: true, incarnation: 0, previous: [] }), 'ok', 'an operator takes a store back')
-  t.equal(door.ask(hello('pd', 5), 'AllocId', { count: 1 }), 'PermissionDenied', 'PD is no store')
-  t.equal(door.ask(hello('pd', 0), 'JoinMember', requests.JoinMember[0]!), 'ok', 'a member that has no id yet')
+  t.same(endpoint.served, names.filter(name => !peersOnly.includes(name) && name !== 'PutStore'))
+  const wanted = { store: { ...meta, state: 'offline' as const }, force: false, incarnation: 0, previous: [] }
+  t.equal(endpoint.ask(hello('client'), 'PutStore', wanted), 'ok', 'what an operator decides')
+  t.equal(endpoint.ask(hello('client'), 'PutStore', { store: meta, force: true, incarnation: 0, previous: [] }), 'ok', 'an operator takes a store back')
+  t.equal(endpoint.ask(hello('pd', 5), 'AllocId', { count: 1 }), 'PermissionDenied', 'PD is no store')
+  t.equal(endpoint.ask(hello('pd', 0), 'JoinMember', requests.JoinMember[0]!), 'ok', 'a member that has no id yet')
 })
 
 t.test('remote administration needs the cluster secret', async t => {
-  const door = await new Endpoint('pd').listen()
-  door.isLocal = false
+  const endpoint = await new Endpoint('pd').listen()
+  endpoint.isLocal = false
   const removal = { store: { ...meta, state: 'offline' }, force: false, incarnation: 0, previous: [] }
   const denied = (as: Hello): RpcName[] => names.filter(name => !peersOnly.includes(name)
-    && door.ask(as, name, (name === 'PutStore' ? removal : requests[name][0]) as never) !== 'ok').sort()
+    && endpoint.ask(as, name, (name === 'PutStore' ? removal : requests[name][0]) as never) !== 'ok').sort()
   t.same(denied(hello('client')), [...adminsOnly].sort())
   t.same(denied(hello('pd')), [])
 })
 
 t.test('a store can act only in its own name', async t => {
-  const door = await new Endpoint().listen()
+  const endpoint = await new Endpoint().listen()
   const stats = {
     storeId: storeId(3), capacityBytes: 0, availableBytes: 0, usedBytes: 0, regionCount: 0, leaderCount: 0, isBusy: false,
     snapshotsReceiving: 0, snapshotsSending: 0, isDiskFull: false, reserveBytes: 0, wallMs: 0, regionHeartbeatMs: 0, regionSplitBytes: 0, regionSplitKeys: 0,
@@ -139,15 +139,15 @@ t.test('a store can act only in its own name', async t => {
     SnapshotEnd: { snapshotId: '3-1-1-1', chunks: 0, crc32c: 0 },
   }
   for (const name of Object.keys(own) as RpcName[]) {
-    t.equal(door.ask(asStore(3), name, own[name] as never), 'ok', name)
-    t.equal(door.ask(asStore(4), name, own[name] as never), 'PermissionDenied', `${name} in the name of another`)
+    t.equal(endpoint.ask(asStore(3), name, own[name] as never), 'ok', name)
+    t.equal(endpoint.ask(asStore(4), name, own[name] as never), 'PermissionDenied', `${name} in the name of another`)
   }
-  t.equal(door.ask(asStore(4), 'SnapshotChunk', { snapshotId: '44-1-1-1', sequence: 0, rows: emptyBytes, crc32c: 0 }), 'PermissionDenied')
+  t.equal(endpoint.ask(asStore(4), 'SnapshotChunk', { snapshotId: '44-1-1-1', sequence: 0, rows: emptyBytes, crc32c: 0 }), 'PermissionDenied')
   for (const name of ['StoreHeartbeat', 'RegionHeartbeat', 'SnapshotBegin', 'AskSplit', 'ReportSplit', 'ReportWaits'] as const) {
-    t.equal(door.ask(asStore(0), name, (own[name] ?? requests[name][0]) as never), 'PermissionDenied', `${name} of a store without an id`)
+    t.equal(endpoint.ask(asStore(0), name, (own[name] ?? requests[name][0]) as never), 'PermissionDenied', `${name} of a store without an id`)
   }
   for (const name of ['PutStore', 'Bootstrap', 'AllocId', 'IsBootstrapped', 'GetMembers'] as const) {
-    t.equal(door.ask(asStore(0), name, (own[name] ?? requests[name][0]) as never), 'ok', `${name} of a store that joins`)
+    t.equal(endpoint.ask(asStore(0), name, (own[name] ?? requests[name][0]) as never), 'ok', `${name} of a store that joins`)
   }
 })
 
@@ -172,21 +172,21 @@ t.test('messages that stay inside a node, from outside', async t => {
     store: [3, 4, 5, 6, 8, 9, 14, 17, 18], pd: [2, 3, 4, 5, 6, 7, 8, 9, 14, 17, 18],
   }
   for (const role of ['store', 'pd'] as const) {
-    const door = await new Endpoint(role).listen()
+    const endpoint = await new Endpoint(role).listen()
     for (const [name, type] of Object.entries(MessageType)) {
       const { snapshot } = envelopes.find(one => one.message.snapshot)!.message
       const message = {
         ...envelope.message, type, term: term(type === MessageType.Propose ? 0 : 7), ...(type === MessageType.Snapshot && { snapshot }),
       }
-      const heard = door.say(hello(role, 1), raft({ ...envelope, message }))
+      const heard = endpoint.say(hello(role, 1), raft({ ...envelope, message }))
       t.same(heard, mayCome[role].includes(type) ? ['Hello'] : ['Hello', 'ProtocolError', 'closed'], `${name} to ${role}`)
     }
-    t.same(door.raft.map(one => one.message.type), mayCome[role])
+    t.same(endpoint.raft.map(one => one.message.type), mayCome[role])
   }
 })
 
 t.test('numbers, entries and members that no raft would write', async t => {
-  const door = await new Endpoint('pd').listen()
+  const endpoint = await new Endpoint('pd').listen()
   const { message } = envelope
   const withSnapshot = envelopes.find(one => one.message.snapshot)!
   const { meta: good } = withSnapshot.message.snapshot!
@@ -223,9 +223,9 @@ t.test('numbers, entries and members that no raft would write', async t => {
     'leaves nothing by itself': members({ votersOutgoing: [], learnersNext: [], autoLeave: true }),
   }
   for (const [what, one] of Object.entries(bad)) {
-    t.same(door.say(hello('pd', 1), raft(one)), ['Hello', 'ProtocolError', 'closed'], what)
+    t.same(endpoint.say(hello('pd', 1), raft(one)), ['Hello', 'ProtocolError', 'closed'], what)
   }
-  t.same(door.raft, [])
-  t.same(door.say(hello('pd', 1), raft(three, withSnapshot, { ...envelope, isTombstone: true })), ['Hello'])
-  t.equal(door.raft.length, 3)
+  t.same(endpoint.raft, [])
+  t.same(endpoint.say(hello('pd', 1), raft(three, withSnapshot, { ...envelope, isTombstone: true })), ['Hello'])
+  t.equal(endpoint.raft.length, 3)
 })

@@ -34,9 +34,9 @@ t.test('unauthenticated connections and clients leave the peers\' share free; cl
   t.equal(admission.admit('b', 'client'), 'refused')
   t.ok(admission.onOpen('b'), 'another of its address may be one')
   t.equal(admission.admit('b', 'peer'), 'peer')
-  let strangers = 0
-  while (strangers < 1_000 && admission.onOpen('c')) strangers++
-  t.ok(strangers <= 64, `${strangers} may try to prove themselves at a time`)
+  let unauthenticated = 0
+  while (unauthenticated < 1_000 && admission.onOpen('c')) unauthenticated++
+  t.ok(unauthenticated <= 64, `${unauthenticated} may try to prove themselves at a time`)
   t.end()
 })
 

@@ -165,7 +165,7 @@ t.test('dials are spaced: 50 ms doubling to 2 s, less a random jitter of up to h
     const step = Math.min(2_000, 50 * 2 ** i)
     t.ok(gap >= step / 2 && gap <= step + 5, `gap ${i}: ${gap} ms, step ${step}`)
   }
-  t.ok(new Set(gaps.slice(8).map(Math.round)).size > 2, 'there are dice in it')
+  t.ok(new Set(gaps.slice(8).map(Math.round)).size > 2, 'the delays have jitter')
   t.ok(s.ends.every(end => end.endsWith('Refused sent=false')))
 })
 

@@ -67,11 +67,11 @@ export class FakeEnv implements Env {
   readonly clock = { monotonicMs: () => this.world.nowMs, wallMs: () => Math.floor(this.world.nowMs) }
   readonly network: Network
   readonly log_: { readonly level: LogLevel; readonly event: string; readonly fields: LogFields | undefined }[] = []
-  #dice = 0x2545f491
+  #randomState = 0x2545f491
   readonly random = {
     float: () => {
-      this.#dice = (Math.imul(this.#dice, 1_664_525) + 1_013_904_223) >>> 0
-      return this.#dice / 2 ** 32
+      this.#randomState = (Math.imul(this.#randomState, 1_664_525) + 1_013_904_223) >>> 0
+      return this.#randomState / 2 ** 32
     },
     below: (bound: number) => Math.floor(this.random.float() * bound),
     bytes: (count: number) => new Uint8Array(count),

@@ -21,7 +21,7 @@ export class Greeting {
   readonly #handshake: DiallerHandshake
 
   constructor(as: Hello, key = secret) {
-    this.#handshake = new DiallerHandshake(dice, () => as, key)
+    this.#handshake = new DiallerHandshake(rng, () => as, key)
     this.frame = helloFrame(this.#handshake.greeting)
   }
 
@@ -38,7 +38,7 @@ export class Greeting {
   }
 }
 
-const dice: Random = { float: Math.random, below: bound => Math.floor(Math.random() * bound), bytes: count => new Uint8Array(randomBytes(count)) }
+const rng: Random = { float: Math.random, below: bound => Math.floor(Math.random() * bound), bytes: count => new Uint8Array(randomBytes(count)) }
 
 export const proofFrame = (proof: Uint8Array): Uint8Array => made(w => encodeProof(proof, w))
 export const helloFrame = (hello: Hello): Uint8Array => made(w => encodeHello(hello, w))

@@ -176,11 +176,11 @@ t.test('a Hello that was accepted before a cluster had its id is looked at again
   s.world.run(20)
   t.match(await second, { answered: false, failure: { reason: /this is cluster 5, not 6/ } }, 'the dialler hangs up')
   s.clusterId = 0n
-  const stranger = new Greeting(hello('client', 0, 9n))
+  const foreign = new Greeting(hello('client', 0, 9n))
   s.world.env('raw').network.dial('here:1', { onMessage: bytes => { heard.push(...describe(bytes)) }, onClose: () => { heard.push('closed') } })
   const last = s.world.wires.at(-1)!.dialler
   s.world.run(5)
-  last.send(stranger.frame)
+  last.send(foreign.frame)
   s.world.run(5)
   s.clusterId = 6n
   last.send(requestFrame('Ping', 3, { sentAtMs: 1 }))

@@ -1,4 +1,4 @@
-/** The door among strangers: what is not finished is bounded in time and bytes, connections are counted, an end says why. */
+/** The listener with unauthenticated clients: incomplete input and connections are limited, and a close gives its reason. */
 import { connect } from 'node:net'
 import type { Socket } from 'node:net'
 import t from 'tap'
@@ -27,9 +27,9 @@ const sockets = usedSockets()
 const upgrade = `GET / HTTP/1.1\r\nHost: x\r\nUpgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Key: ${
   Buffer.alloc(16, 1).toString('base64')}\r\nSec-WebSocket-Version: 13\r\n\r\n`
 
-interface Stranger { readonly socket: Socket; heard(): string; isEnded(): boolean }
+interface RawClient { readonly socket: Socket; heard(): string; isEnded(): boolean }
 
-async function stranger(address: string, ...bytes: (string | Uint8Array)[]): Promise<Stranger> {
+async function rawClient(address: string, ...bytes: (string | Uint8Array)[]): Promise<RawClient> {
   const [host = '', port = ''] = address.split(':')
   const socket = connect({ host, port: Number(port) })
   let text = ''
@@ -42,8 +42,8 @@ async function stranger(address: string, ...bytes: (string | Uint8Array)[]): Pro
   return { socket, heard: () => text, isEnded: () => isEnded }
 }
 
-async function greeted(address: string): Promise<Stranger> {
-  const one = await stranger(address, upgrade)
+async function greeted(address: string): Promise<RawClient> {
+  const one = await rawClient(address, upgrade)
   await until('upgraded', () => one.heard().includes('\r\n\r\n'))
   one.socket.write(messagesToServer(helloFrame(hello('client'))))
   await until('greeted', () => one.heard().includes('Ka'))
@@ -87,16 +87,16 @@ const put = (valueBytes: number): Uint8Array =>
 t.test('partial frames of unauthenticated clients share one budget, and use no more than that', async t => {
   const { address, metric, check } = await serve(t, { unfinishedBytesMax: 18 * mib })
   const half = put(8 * mib).subarray(0, mib)
-  const crowd: Stranger[] = []
+  const clients: RawClient[] = []
   for (let i = 0; i < 40; i++) {
-    crowd.push(await greeted(address))
-    crowd.at(-1)!.socket.write(half)
+    clients.push(await greeted(address))
+    clients.at(-1)!.socket.write(half)
   }
-  await until('some have gone', () => crowd.filter(one => one.isEnded()).length >= 20)
+  await until('some have gone', () => clients.filter(one => one.isEnded()).length >= 20)
   t.ok(metric('transport_unfinished_bytes') <= 18 * mib)
-  t.ok(crowd.some(one => one.heard().includes('too many frames are incomplete')))
+  t.ok(clients.some(one => one.heard().includes('too many frames are incomplete')))
   await check()
-  for (const one of crowd) one.socket.destroy()
+  for (const one of clients) one.socket.destroy()
   await until('given back', () => metric('transport_unfinished_bytes') === 0)
 })
 
@@ -145,13 +145,13 @@ function standStill(ms: number): void { Atomics.wait(new Int32Array(new SharedAr
 
 t.test('a server that was paused reads its input before it closes any connection as late', async t => {
   const { address } = await serve(t, { helloMsMax: 1_000 })
-  const one = await stranger(address, upgrade)
+  const one = await rawClient(address, upgrade)
   await until('upgraded', () => one.heard().includes('\r\n\r\n'))
   one.socket.write(messagesToServer(helloFrame(hello('client'))))
   standStill(1_500)
   await until('greeted, or sent away', () => one.heard().includes('Ka') || one.isEnded())
   t.notMatch(one.heard(), /no Hello in time/)
-  const silent = await stranger(address, upgrade)
+  const silent = await rawClient(address, upgrade)
   await until('sent away', () => silent.isEnded())
   t.match(silent.heard(), /no Hello in time/, 'who says nothing goes')
 })
@@ -171,7 +171,7 @@ t.test('a client that was paused continues its dial', async t => {
 
 t.test('a connection that does not finish its upgrade is closed', async t => {
   const { address } = await serve(t)
-  const slow = await stranger(address, 'GET / HT')
+  const slow = await rawClient(address, 'GET / HT')
   await until('sent away', () => slow.isEnded())
   t.pass('it was')
 })
@@ -181,15 +181,15 @@ t.test('silent connections leave file descriptors for the log and the engine', a
   // Each has two ends here. node:http counts those who knock.
   const { address, check } = await serve(t, undefined, { filesMax, connectionsMax: 100 })
   const [host = '', port = ''] = address.split(':')
-  const crowd: Socket[] = []
-  while (crowd.length < 1_000 && !crowd.some(one => one.closed)) {
-    for (let i = 0; i < 10; i++) crowd.push(connect({ host, port: Number(port) }).on('error', () => undefined))
+  const clients: Socket[] = []
+  while (clients.length < 1_000 && !clients.some(one => one.closed)) {
+    for (let i = 0; i < 10; i++) clients.push(connect({ host, port: Number(port) }).on('error', () => undefined))
     await waitMs(10)
   }
-  t.ok(crowd.length < 1_000, `after ${crowd.length} nobody is let in`)
+  t.ok(clients.length < 1_000, `after ${clients.length} nobody is let in`)
   await check()
-  for (const one of crowd) one.destroy()
-  await until('the door is open again', () => openFiles() < filesMax * 0.95)
+  for (const one of clients) one.destroy()
+  await until('the listener accepts connections again', () => openFiles() < filesMax * 0.95)
   await waitMs(200)
   await greeted(address)
 })

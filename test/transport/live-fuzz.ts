@@ -14,7 +14,7 @@ import { hello, secret } from './real.js'
 const address = 'server:1'
 /** A world keeps what it saw, so it is left now and then. */
 const framesOfWorld = 100
-const roles = ['stranger', 'client', 'store'] as const
+const roles = ['unauthenticated', 'client', 'store'] as const
 
 export interface SiegeOutcome {
   readonly before: number
@@ -30,8 +30,8 @@ export async function besiege(options: { readonly seed: number; readonly count: 
   for (let done = 0; done < options.count; done += framesOfWorld) {
     const siege = await Siege.begin(mutator)
     for (let i = done; i < Math.min(options.count, done + framesOfWorld); i++) {
-      const role = roles[i % 2 === 0 ? 0 : 1 + mutator.dice.below(2)]!
-      if (role === 'stranger') outcome.before++
+      const role = roles[i % 2 === 0 ? 0 : 1 + mutator.rng.below(2)]!
+      if (role === 'unauthenticated') outcome.before++
       else outcome.after++
       siege.throwOne(role)
     }
@@ -65,7 +65,7 @@ class Siege {
   throwOne(role: typeof roles[number]): void {
     const place = this.#place(role)
     const bytes = this.mutator.next()
-    const cut = this.mutator.dice.below(4) === 0 ? this.mutator.dice.below(bytes.length + 1) : bytes.length
+    const cut = this.mutator.rng.below(4) === 0 ? this.mutator.rng.below(bytes.length + 1) : bytes.length
     place.end.send(bytes.subarray(0, cut))
     if (cut < bytes.length) place.end.send(bytes.subarray(cut))
     this.world.run(3)
@@ -96,7 +96,7 @@ class Siege {
   }
 
   #dial(role: typeof roles[number], onMessage: (bytes: Uint8Array) => void = () => undefined): Place {
-    const greeting = role === 'stranger' ? undefined : new Greeting(hello(role, role === 'store' ? 2 : 0))
+    const greeting = role === 'unauthenticated' ? undefined : new Greeting(hello(role, role === 'store' ? 2 : 0))
     const place: { end: FakeEnd; isEnded: boolean } = { end: undefined as unknown as FakeEnd, isEnded: false }
     let isGreeted = false
     this.world.env(role).network.dial(address, {

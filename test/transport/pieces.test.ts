@@ -93,7 +93,7 @@ t.test('a frame that is not finished in time closes its connection with a messag
 t.test('frames that are not finished share one budget: the oldest goes first', async t => {
   const { world, rpc, client } = await serve()
   const beginning = put(1, 8 * kib * kib).subarray(0, 3 * kib * kib)
-  const crowd = Array.from({ length: 40 }, () => {
+  const clients = Array.from({ length: 40 }, () => {
     const one = client()
     one.end.send(beginning)
     world.run(10)
@@ -101,11 +101,11 @@ t.test('frames that are not finished share one budget: the oldest goes first', a
   })
   const held = rpc.metrics().transport_unfinished_bytes!
   t.ok(held <= unfinishedBytesMax && held > unfinishedBytesMax / 2, `${held} bytes`)
-  const ended = crowd.map(one => one.isEnded())
+  const ended = clients.map(one => one.isEnded())
   t.same(ended, [...ended].sort((left, right) => Number(right) - Number(left)), 'the oldest')
-  t.match(crowd[0]!.heard().at(-1), /ProtocolError: too many frames are incomplete/)
+  t.match(clients[0]!.heard().at(-1), /ProtocolError: too many frames are incomplete/)
   t.equal(rpc.metrics().transport_unfinished_connections_total, ended.filter(Boolean).length)
-  for (const one of crowd) one.end.close('done')
+  for (const one of clients) one.end.close('done')
   world.run(10)
   t.equal(rpc.metrics().transport_unfinished_bytes, 0, 'given back')
 })

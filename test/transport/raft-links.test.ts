@@ -278,10 +278,10 @@ t.test('an address that passed to another store gets nothing', async t => {
 t.test('nothing is overtaken or doubled, whatever breaks when', async t => {
   let total = 0
   for (let seed = 1; seed <= 60; seed++) {
-    let dice = seed * 7_919
+    let randomState = seed * 7_919
     const roll = (bound: number): number => {
-      dice = (Math.imul(dice, 1_664_525) + 1_013_904_223) >>> 0
-      return Math.floor(dice / 2 ** 32 * bound)
+      randomState = (Math.imul(randomState, 1_664_525) + 1_013_904_223) >>> 0
+      return Math.floor(randomState / 2 ** 32 * bound)
     }
     const s = await new Setup().up()
     let number = 1

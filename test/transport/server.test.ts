@@ -288,7 +288,7 @@ t.test('cancelled requests are not answered, answered ones not cancelled', async
 t.test('Raft messages are accepted only from stores, in order', async t => {
   const s = await new Setup().serve()
   const store = s.connect(hello('store', 1))
-  // Snapshots have a door of their own.
+  // Snapshots have requests of their own.
   const mayCome = envelopes.filter(one => one.message.snapshot === undefined)
   store.say(raftFrame(mayCome), raftFrame([envelopes[0]!]))
   t.same(store.heard(), [])

@@ -195,14 +195,14 @@ t.test('a store that is busy for a moment keeps commands waiting; one that stays
 
 t.test('the same holds for a command that is throttled after its decision: no other has decided on its keys meanwhile', t => {
   let refusals = 0
-  const crowded = (store: RegionStore): RegionStore => around(store, {
+  const overloaded = (store: RegionStore): RegionStore => around(store, {
     isBusy: false,
     write: (context, range, records, done, options) => {
       if (refusals++ % 5 < 4) done({ ok: false, error: { kind: 'ServerIsBusy', reason: 'a burst', backoffMs: 20 } })
       else store.write(context, range, records, done, options)
     },
   })
-  const stores = new TxnStores(3, {}, crowded)
+  const stores = new TxnStores(3, {}, overloaded)
   const [first, second] = [stores.now(), stores.now()].map(startTs => stores.ask('KvPrewrite', stores.prewriteOf(startTs, [put('row', 'value')])))
   t.same(stores.answerOf(first!).errors, [])
   t.equal(refusals, 5)

@@ -12,7 +12,7 @@ import type { Client, Reply, World } from './model-world.js'
 
 export type Fate = { readonly kind: 'committed'; readonly commitTs: Ts } | { readonly kind: 'failed' } | { readonly kind: 'unknown' }
 
-/** All that a client has seen and been told, for the judges. */
+/** All that a client has read and received, for the checkers. */
 export interface TxnRecord {
   readonly startTs: Ts
   readonly mode: string
@@ -21,7 +21,7 @@ export interface TxnRecord {
   readonly writes: Map<string, string | undefined>
   fate: Fate
   /** PD's time when the client was told. */
-  toldTs: Ts
+  acknowledgedTs: Ts
 }
 
 const modes = ['2pc', 'async', '1pc'] as const
@@ -40,7 +40,7 @@ export class ModelTxn {
   constructor(readonly world: World, readonly isPessimistic: boolean) {
     this.#mode = modes[world.random.below(modes.length)]!
     const startTs = world.now()
-    this.record = { startTs, mode: `${isPessimistic ? 'pessimistic ' : ''}${this.#mode}`, reads: [], writes: new Map(), fate: unknown, toldTs: tsZero }
+    this.record = { startTs, mode: `${isPessimistic ? 'pessimistic ' : ''}${this.#mode}`, reads: [], writes: new Map(), fate: unknown, acknowledgedTs: tsZero }
   }
 
   *get(keys: readonly string[]): Client<ReadonlyMap<string, string>> {
@@ -171,7 +171,7 @@ export class ModelTxn {
 
   *#end(fate: Fate): Client<void> {
     this.record.fate = fate
-    this.record.toldTs = this.world.now()
+    this.record.acknowledgedTs = this.world.now()
     if (fate.kind !== 'failed' || this.world.random.below(2) === 0) return
     for (const group of byRegion([...this.#locked.keys(), ...this.record.writes.keys()])) {
       yield* this.world.act(batchRollback, { keys: group.map(parseBytes), startTs: this.record.startTs })

@@ -17,7 +17,7 @@ interface Faults { readonly lost: number; readonly doubled: number; readonly die
 
 /**
  * Clients, a network that loses, doubles and reorders, and one store that takes a while to make visible what it has
- * decided. Everything that may happen next is in one bag, and dice choose.
+ * decided. Everything that may happen next is in one set, from which one is chosen at random.
  */
 export class World {
   readonly store = new ActionStore()

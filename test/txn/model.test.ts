@@ -103,10 +103,10 @@ function commitRecords(world: World): Written[] {
   })
 }
 
-function judge(world: World, records: readonly TxnRecord[]): string[] {
+function check(world: World, records: readonly TxnRecord[]): string[] {
   const written = commitRecords(world)
   const findings: string[] = []
-  for (const { startTs, mode, reads, writes, fate, toldTs } of records) {
+  for (const { startTs, mode, reads, writes, fate, acknowledgedTs } of records) {
     const say = (text: string): unknown => findings.push(`${mode} ${startTs}: ${text}`)
     const own = written.filter(each => each.startTs === startTs)
     const commitTs = own[0]?.commitTs
@@ -114,7 +114,7 @@ function judge(world: World, records: readonly TxnRecord[]): string[] {
     if (own.length !== 0 && own.length !== writes.size) say(`wrote ${own.length} of ${writes.size} keys`)
     if (fate.kind === 'committed' && commitTs !== fate.commitTs) say(`was told ${fate.commitTs}, found ${commitTs}`)
     if (fate.kind === 'failed' && own.length > 0) say('was told that it failed, but it is committed')
-    if (fate.kind === 'committed' && fate.commitTs > toldTs) say('committed in the future')
+    if (fate.kind === 'committed' && fate.commitTs > acknowledgedTs) say('committed in the future')
     for (const { key, ts, value, isLocked } of reads) {
       const row = readKeys(world.store.engine, { ...readAt(ts), kind: 'get', keys: [parseBytes(key)], bytesMax: 1 }).rows[0]
       const now = row && bytesText(row.value)
@@ -142,7 +142,7 @@ function play(seed: number): { findings: string[]; records: TxnRecord[]; world: 
   world.calm()
   world.start(clearLocks(world))
   world.run()
-  const findings = judge(world, records)
+  const findings = check(world, records)
   if (world.store.concurrency.memoryLocks !== 0) findings.push('locks are left in memory')
   world.start((function* (): Client<void> {
     const values = yield* snapshot(world, accounts, world.now())

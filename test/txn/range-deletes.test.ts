@@ -108,8 +108,8 @@ class SlowDisk {
       indexForReplica: () => view.indexForReplica(),
       region: view.region, term: view.term, visibleIndex: view.visibleIndex, nowMs: view.nowMs, reader,
       ended: at => view.ended(at), failed: (...failure) => view.failed(...failure), countRead: () => {},
-      pin: wish => {
-        const pinned = view.pin(wish)
+      pin: pinRequest => {
+        const pinned = view.pin(pinRequest)
         if (!pinned.ok) return pinned
         const pin = pinned.value
         const later = (run: () => void): object => {

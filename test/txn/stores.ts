@@ -34,7 +34,7 @@ export class TxnStores {
   readonly cluster: StoreCluster
   readonly #txns = new Map<StoreId, { readonly store: unknown; readonly txns: Txns }>()
   /** All that leaders said of safe timestamps. */
-  readonly told: Requests['TellSafeTs'][] = []
+  readonly safeTsUpdates: Requests['TellSafeTs'][] = []
   #logical = 0
 
   /** @param between  what transactions take for their store */
@@ -87,7 +87,7 @@ export class TxnStores {
   #channel(from: Machine, to: Machine): RpcChannel {
     const { cluster } = this
     const send = <N extends RpcName>(name: N, request: Requests[N], { timeoutMs }: CallOptions, done: (result: CallResult<N>) => void): void => {
-      if (name === 'TellSafeTs') this.told.push(request as Requests['TellSafeTs'])
+      if (name === 'TellSafeTs') this.safeTsUpdates.push(request as Requests['TellSafeTs'])
       let isDone = false
       const end = (result: CallResult<N>): void => {
         if (isDone) return

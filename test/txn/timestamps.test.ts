@@ -79,21 +79,21 @@ t.test('a timestamp that seems too far ahead is checked against PD, whose new le
   const { timestamps, concurrency } = setup
   timestamps.confirm(tsZero, () => {})
   setup.answer()
-  const told: boolean[] = []
-  const confirm = (ts: Ts): void => { timestamps.confirm(ts, isKnown => { told.push(isKnown) }) }
+  const reported: boolean[] = []
+  const confirm = (ts: Ts): void => { timestamps.confirm(ts, isKnown => { reported.push(isKnown) }) }
   confirm(setup.pdNow)
   confirm(tsMax)
-  t.same([told, setup.asked.length], [[true, true], 0], 'nothing to ask')
+  t.same([reported, setup.asked.length], [[true, true], 0], 'nothing to ask')
   setup.nowMs += 1
   setup.pdAheadMs = 39 * 60_000
   for (let reader = 0; reader < 100; reader++) confirm(setup.pdNow)
-  t.same([told.length, setup.asked.length], [2, 1], 'they wait, and one question is under way')
+  t.same([reported.length, setup.asked.length], [2, 1], 'they wait, and one question is under way')
   setup.answer()
   setup.answer()
-  t.equal(told.length, 102)
+  t.equal(reported.length, 102)
   t.equal(concurrency.raiseMaxTs(setup.pdNow), true)
   confirm(tsAt(365 * 24 * hour))
   setup.isAway()
-  t.equal(told.at(-1), false, 'nobody can say')
+  t.equal(reported.at(-1), false, 'nobody can say')
   t.end()
 })

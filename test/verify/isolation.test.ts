@@ -1,4 +1,4 @@
-// Judges of transactions: each anomaly is planted and found under its name, and what snapshot isolation allows passes.
+// The transaction checkers: each anomaly is injected and found under its name, and what snapshot isolation allows passes.
 import t from 'tap'
 import type { Ts } from '../../src/common/ids.js'
 import { checkBank } from '../../src/verify/isolation/bank.js'
@@ -103,10 +103,10 @@ t.test('timestamps', async t => {
 
 t.test('bank', async t => {
   const rules = { accounts: ['a', 'b'], balance: 10 }
-  type Told = readonly [string, unknown, Type?]
-  const lines = (...calls: Told[]): TxnLine[] => calls.flatMap(([f, value, type = 'ok'], process): TxnLine[] =>
+  type Line = readonly [string, unknown, Type?]
+  const lines = (...calls: Line[]): TxnLine[] => calls.flatMap(([f, value, type = 'ok'], process): TxnLine[] =>
     [{ process, f, type: 'invoke', value: f === 'read' ? null : value }, { process, f, type, value }])
-  const found = (...calls: Told[]): string => checkBank(lines(...calls), rules, 'byIndex').map(({ text }) => text).join()
+  const found = (...calls: Line[]): string => checkBank(lines(...calls), rules, 'byIndex').map(({ text }) => text).join()
   const move = (amount: number, type: Type = 'ok'): [string, unknown, Type] => ['transfer', { from: 'a', to: 'b', amount }, type]
   t.equal(found(move(3), ['read', { a: 7, b: 13 }]), '')
   t.equal(found(move(3, 'info'), ['read', { a: 10, b: 10 }]), '', 'nobody knows')
@@ -144,11 +144,11 @@ t.test('stored versions are compared with the outcomes that clients received', a
 })
 
 t.test('exact reads: what is committed at or below the start timestamp, and nothing else', async t => {
-  const judged = (startTs: number, read: string): string => checkExactReads([
+  const checked = (startTs: number, read: string): string => checkExactReads([
     { process: 0, type: 'ok', f: 'txn', value: micros('x: x+1 x:1'), start_ts: '5', commit_ts: '10' },
     { process: 1, type: 'ok', f: 'txn', value: micros(read), start_ts: String(startTs) },
   ]).map(({ text }) => text).join()
-  t.same([judged(9, 'x:'), judged(10, 'x:1'), judged(9, 'x!1'), judged(11, 'x:1,2')], ['', '', '', ''])
-  t.equal(judged(10, 'x:'), 'a read of x at 10 lacks 1, which was committed at 10')
-  t.equal(judged(9, 'x:1'), 'a read of x at 9 shows 1, which was committed at 10')
+  t.same([checked(9, 'x:'), checked(10, 'x:1'), checked(9, 'x!1'), checked(11, 'x:1,2')], ['', '', '', ''])
+  t.equal(checked(10, 'x:'), 'a read of x at 10 lacks 1, which was committed at 10')
+  t.equal(checked(9, 'x:1'), 'a read of x at 9 shows 1, which was committed at 10')
 })

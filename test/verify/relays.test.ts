@@ -10,7 +10,7 @@ import type { Disturbance } from '../../src/verify/relays.js'
 
 const sent = randomBytes(300_000)
 
-/** @param draw  what the relay's dice always show @returns what has arrived behind the relay when the connection is over */
+/** @param draw  what the relay's random source always returns @returns what has arrived behind the relay when the connection is over */
 async function through(t: Test, kind: Disturbance, draw: number): Promise<Buffer> {
   const [front, back] = await freePorts(2) as [number, number]
   const address = `127.0.0.1:${front}`

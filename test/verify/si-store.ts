@@ -14,7 +14,7 @@ interface Running {
 
 const keys = ['x', 'y', 'z']
 
-/** Clients of a store in memory that has snapshots and refuses who comes second, with their steps mixed by dice. */
+/** Clients of a store in memory that has snapshots and refuses who comes second, with their steps interleaved at random. */
 export function appendHistory(random: Random, bug: StoreBug | undefined): TxnLine[] {
   const versions = new Map<string, Version[]>(keys.map(key => [key, []]))
   const late: { readonly key: string; readonly version: Version }[] = []

@@ -1,4 +1,4 @@
-// Transactions of all kinds against a cluster in this process, while its region is cut and led by others: what comes out is judged.
+// Transactions of all kinds against a cluster in this process, while its region splits and changes leaders. The history is checked.
 import t from 'tap'
 import { equalBytes } from '../../src/common/bytes.js'
 import { startCluster } from '../../src/server/cluster.js'

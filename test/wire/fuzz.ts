@@ -14,8 +14,8 @@ import { FrameKind } from '../../src/wire/messages.js'
 import type { Requests, Responses, RpcName } from '../../src/wire/messages.js'
 import { appendEnvelope, envelopes, errors, requests, responses } from './samples.js'
 
-/** Seeded dice (mulberry32). */
-export class Dice {
+/** A seeded random generator (mulberry32). */
+export class Rng {
   #state: number
   constructor(seed: number) { this.#state = seed >>> 0 }
 
@@ -64,38 +64,38 @@ const hostile = [
 ]
 
 export class Mutator {
-  readonly dice: Dice
+  readonly rng: Rng
   readonly #frames: readonly Uint8Array[]
 
   constructor(seed: number, frames: readonly Uint8Array[] = validFrames()) {
-    this.dice = new Dice(seed)
+    this.rng = new Rng(seed)
     this.#frames = frames
   }
 
   /** @returns a message: mostly one damaged frame, sometimes several with one or two damaged */
   next(): Uint8Array {
-    const count = this.dice.below(8) === 0 ? 2 + this.dice.below(3) : 1
+    const count = this.rng.below(8) === 0 ? 2 + this.rng.below(3) : 1
     if (count === 1) return this.#damaged()
-    const parts = Array.from({ length: count }, () => this.dice.below(3) === 0 ? this.#damaged() : this.dice.pick(this.#frames))
+    const parts = Array.from({ length: count }, () => this.rng.below(3) === 0 ? this.#damaged() : this.rng.pick(this.#frames))
     return new Uint8Array(Buffer.concat(parts))
   }
 
   #damaged(): Uint8Array {
-    let frame: Uint8Array = copyBytes(this.dice.pick(this.#frames))
-    for (let i = 0, times = 1 + this.dice.below(3); i < times; i++) frame = this.#mutate(frame)
+    let frame: Uint8Array = copyBytes(this.rng.pick(this.#frames))
+    for (let i = 0, times = 1 + this.rng.below(3); i < times; i++) frame = this.#mutate(frame)
     // Most must get past the header, or only the header is tested.
-    if (frame.length >= frameHeaderBytes && this.dice.below(8) !== 0) repair(frame, this.dice.below(4) !== 0)
+    if (frame.length >= frameHeaderBytes && this.rng.below(8) !== 0) repair(frame, this.rng.below(4) !== 0)
     return frame
   }
 
   #mutate(frame: Uint8Array): Uint8Array {
-    const { dice } = this
+    const { rng } = this
     if (frame.length === 0) return frame
-    switch (dice.below(10)) {
+    switch (rng.below(10)) {
       case 0: return this.#flipBits(frame)
       case 1: return this.#setByte(frame)
       case 2: case 3: case 4: return this.#setNumber(frame)
-      case 5: return frame.subarray(0, dice.below(frame.length))
+      case 5: return frame.subarray(0, rng.below(frame.length))
       case 6: return this.#splice(frame)
       case 7: return this.#cut(frame)
       case 8: return this.#swapKind(frame)
@@ -105,26 +105,26 @@ export class Mutator {
 
   /** Bodies more often than headers. */
   #place(frame: Uint8Array): number {
-    const from = frame.length > frameHeaderBytes && this.dice.below(6) !== 0 ? frameHeaderBytes : 0
-    return from + this.dice.below(frame.length - from)
+    const from = frame.length > frameHeaderBytes && this.rng.below(6) !== 0 ? frameHeaderBytes : 0
+    return from + this.rng.below(frame.length - from)
   }
 
   #flipBits(frame: Uint8Array): Uint8Array {
-    for (let i = 0, times = 1 + this.dice.below(8); i < times; i++) frame[this.#place(frame)]! ^= 1 << this.dice.below(8)
+    for (let i = 0, times = 1 + this.rng.below(8); i < times; i++) frame[this.#place(frame)]! ^= 1 << this.rng.below(8)
     return frame
   }
 
   #setByte(frame: Uint8Array): Uint8Array {
-    frame[this.#place(frame)] = this.dice.pick(hostile) & 0xff
+    frame[this.#place(frame)] = this.rng.pick(hostile) & 0xff
     return frame
   }
 
   #setNumber(frame: Uint8Array): Uint8Array {
-    const { dice } = this
-    const at = this.#place(frame) & (dice.below(4) === 0 ? ~0 : ~3)
+    const { rng } = this
+    const at = this.#place(frame) & (rng.below(4) === 0 ? ~0 : ~3)
     const view = new DataView(frame.buffer, frame.byteOffset, frame.byteLength)
-    const value = dice.below(3) === 0 ? (frame.length + dice.below(9) - 4) >>> 0 : dice.pick(hostile)
-    if (at + 4 <= frame.length && dice.below(3) !== 0) view.setUint32(at, value, true)
+    const value = rng.below(3) === 0 ? (frame.length + rng.below(9) - 4) >>> 0 : rng.pick(hostile)
+    if (at + 4 <= frame.length && rng.below(3) !== 0) view.setUint32(at, value, true)
     else if (at + 2 <= frame.length) view.setUint16(at, value & 0xffff, true)
     return frame
   }
@@ -134,30 +134,30 @@ export class Mutator {
     const at = this.#place(frame) & ~3
     if (at + 4 > frame.length) return frame
     const view = new DataView(frame.buffer, frame.byteOffset, frame.byteLength)
-    view.setUint32(at, (view.getUint32(at, true) + this.dice.below(65) - 32) >>> 0, true)
+    view.setUint32(at, (view.getUint32(at, true) + this.rng.below(65) - 32) >>> 0, true)
     return frame
   }
 
   /** Bytes of another frame over ours, or between them. */
   #splice(frame: Uint8Array): Uint8Array {
-    const { dice } = this
-    const other = dice.pick(this.#frames)
-    const from = dice.below(other.length)
-    const part = other.subarray(from, from + 1 + dice.below(Math.min(200, other.length - from)))
+    const { rng } = this
+    const other = rng.pick(this.#frames)
+    const from = rng.below(other.length)
+    const part = other.subarray(from, from + 1 + rng.below(Math.min(200, other.length - from)))
     const at = this.#place(frame)
-    const skipped = dice.below(2) === 0 ? 0 : part.length
+    const skipped = rng.below(2) === 0 ? 0 : part.length
     return new Uint8Array(Buffer.concat([frame.subarray(0, at), part, frame.subarray(at + skipped)]))
   }
 
   #cut(frame: Uint8Array): Uint8Array {
     const at = this.#place(frame)
-    return new Uint8Array(Buffer.concat([frame.subarray(0, at), frame.subarray(at + 1 + this.dice.below(32))]))
+    return new Uint8Array(Buffer.concat([frame.subarray(0, at), frame.subarray(at + 1 + this.rng.below(32))]))
   }
 
   /** The body of one kind under the name of another. */
   #swapKind(frame: Uint8Array): Uint8Array {
     if (frame.length < frameHeaderBytes) return frame
-    frame[3] = this.dice.pick(this.#frames)[3]!
+    frame[3] = this.rng.pick(this.#frames)[3]!
     return frame
   }
 }
@@ -227,19 +227,19 @@ export class Target {
   #decode(frame: FrameReader): boolean {
     const name = rpcNameOf(frame.kind)
     switch (frame.kind) {
-      case FrameKind.Hello: return this.#judge(frame, f => this.#decoder.decodeHello(f))
-      case FrameKind.Raft: return this.#judge(frame, f => this.#decoder.decodeRaft(f), (value, w) => encodeRaft(value, w))
-      case FrameKind.ProtocolError: return this.#judge(frame, f => this.#decoder.decodeProtocolError(f))
-      case FrameKind.Cancel: return this.#judge(frame, f => this.#decoder.decodeCancel(f))
+      case FrameKind.Hello: return this.#check(frame, f => this.#decoder.decodeHello(f))
+      case FrameKind.Raft: return this.#check(frame, f => this.#decoder.decodeRaft(f), (value, w) => encodeRaft(value, w))
+      case FrameKind.ProtocolError: return this.#check(frame, f => this.#decoder.decodeProtocolError(f))
+      case FrameKind.Cancel: return this.#check(frame, f => this.#decoder.decodeCancel(f))
     }
     if (frame.kind < 0x80 || name === undefined) {
-      return this.#judge(frame, f => this.#decoder.decodeRequest(f),
+      return this.#check(frame, f => this.#decoder.decodeRequest(f),
         (value, w) => encodeRequest(value.name, 1, value.request as Requests[RpcName], w))
     }
-    return this.#judge(frame, f => this.#decoder.decodeResponse(name, f), (value, w) => encodeResponse(name, 1, value, w))
+    return this.#check(frame, f => this.#decoder.decodeResponse(name, f), (value, w) => encodeResponse(name, 1, value, w))
   }
 
-  #judge<T>(frame: FrameReader, decode: Decode<T>, encode?: Encode<T>): boolean {
+  #check<T>(frame: FrameReader, decode: Decode<T>, encode?: Encode<T>): boolean {
     const result = decode(frame)
     if (!result.ok) {
       this.#count(result.error)

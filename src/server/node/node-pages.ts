@@ -76,14 +76,14 @@ async function nodeReady(face: NodeFace): Promise<readonly ReadyCheck[]> {
 async function nodeMetrics(face: NodeFace): Promise<string> {
   const { stores } = face
   const texts = await Promise.all(stores.map(async ({ number }) => await face.processOf(number)?.page('metrics')))
-  const figures: Record<string, number> = { node_stores: stores.length, node_supervisor_resident_memory_bytes: process.memoryUsage.rss() }
+  const gauges: Record<string, number> = { node_stores: stores.length, node_supervisor_resident_memory_bytes: process.memoryUsage.rss() }
   for (const [at, { storeId, address, state, restarts }] of stores.entries()) {
     const labels = `{node="${address}",store="${storeId}"}`
-    figures[`node_store_up${labels}`] = Number(texts[at] !== undefined)
-    figures[`node_store_draining${labels}`] = Number(state === 'draining' || state === 'removed')
-    figures[`node_store_restarts_total${labels}`] = restarts
+    gauges[`node_store_up${labels}`] = Number(texts[at] !== undefined)
+    gauges[`node_store_draining${labels}`] = Number(state === 'draining' || state === 'removed')
+    gauges[`node_store_restarts_total${labels}`] = restarts
   }
-  return mergeExpositions([await exposition(figures, {}), ...texts.filter(text => text !== undefined)])
+  return mergeExpositions([await exposition(gauges, {}), ...texts.filter(text => text !== undefined)])
 }
 
 /**

@@ -41,7 +41,7 @@ export class Guest {
 
   stage<S>(client: KarstClient, state: S): Stage<S> {
     return {
-      name: this.name, seed: this.random.seed, client, clock: this.clock, random: diceOf(this.random), state,
+      name: this.name, seed: this.random.seed, client, clock: this.clock, random: randomOf(this.random), state,
       sleep: ms => {
         if (!(ms >= 0 && ms < Infinity)) throw new InvalidArgumentError(`sleep takes a finite time of 0 ms or more, not ${String(ms)}`)
         return new Promise(resolve => { this.after(ms, resolve) })
@@ -54,7 +54,7 @@ export class Guest {
   }
 }
 
-function diceOf(random: SimRandom): Dice {
+function randomOf(random: SimRandom): Dice {
   return Object.assign(() => random.float(), {
     below: (bound: number) => random.below(bound),
     chance: (probability: number) => random.chance(probability),

@@ -8,13 +8,13 @@ interface WayOut {
   readonly name: string
   readonly owner: object
   readonly key: string
-  readonly isWhat: 'clock' | 'timer' | 'dice' | 'network'
+  readonly isWhat: 'clock' | 'timer' | 'randomness' | 'network'
 }
 
 const insteadOf = {
   clock: 'it reads real time: use the `clock` that the simulator passes in',
   timer: 'it waits for real time: use the `sleep` that the simulator passes in',
-  dice: 'it uses real randomness: use the `random` that the simulator passes in',
+  randomness: 'it uses real randomness: use the `random` that the simulator passes in',
   network: 'only the simulated network is available',
 } as const
 
@@ -25,11 +25,11 @@ const waysOut: readonly WayOut[] = [
   { name: 'Date', owner: globalThis, key: 'Date', isWhat: 'clock' },
   { name: 'performance.now', owner: performance, key: 'now', isWhat: 'clock' },
   { name: 'process.hrtime', owner: process, key: 'hrtime', isWhat: 'clock' },
-  { name: 'Math.random', owner: Math, key: 'random', isWhat: 'dice' },
-  { name: 'crypto.getRandomValues', owner: crypto, key: 'getRandomValues', isWhat: 'dice' },
-  { name: 'crypto.randomUUID', owner: crypto, key: 'randomUUID', isWhat: 'dice' },
+  { name: 'Math.random', owner: Math, key: 'random', isWhat: 'randomness' },
+  { name: 'crypto.getRandomValues', owner: crypto, key: 'getRandomValues', isWhat: 'randomness' },
+  { name: 'crypto.randomUUID', owner: crypto, key: 'randomUUID', isWhat: 'randomness' },
   ...(['randomUUID', 'randomBytes', 'randomInt', 'randomFillSync'] as const)
-    .map(key => ({ name: `node:crypto.${key}`, owner: nodeCrypto, key, isWhat: 'dice' as const })),
+    .map(key => ({ name: `node:crypto.${key}`, owner: nodeCrypto, key, isWhat: 'randomness' as const })),
   { name: 'fetch', owner: globalThis, key: 'fetch', isWhat: 'network' },
 ]
 

@@ -16,7 +16,7 @@ const busyShare = 30
 const measuredPerReport = 512
 const sizeShare = 8
 /** Regions that are resent to a new PD leader with each report, even if the digest matches. */
-export const retoldPerReport = 64
+export const resentPerReport = 64
 
 interface HeartbeatEvents {
   /** The bytes sent so far of a snapshot to this peer. */
@@ -88,7 +88,7 @@ export class RegionHeartbeats {
   }
 
   #retellSome(): void {
-    for (const peer of this.#toResend.splice(-retoldPerReport)) this.#due.add(peer)
+    for (const peer of this.#toResend.splice(-resentPerReport)) this.#due.add(peer)
     this.#isReportDue = true
     if (!this.#isSendScheduled) this.#beat()
   }

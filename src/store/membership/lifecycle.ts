@@ -76,7 +76,7 @@ export class Lifecycle {
       return undefined
     }
     if (this.#shared.lost.has(regionId)) return this.#succeedLost(envelope)
-    if (peer === undefined) return leaving.has(regionId) ? this.#hurryBurial(envelope) : this.#birth(envelope, isFree)
+    if (peer === undefined) return leaving.has(regionId) ? this.#hurryDestruction(envelope) : this.#birth(envelope, isFree)
     if (peer.isTaken) return undefined
     if (to.peerId === peer.peerId) return this.#isFromNonMember(peer, envelope) ? undefined : peer
     // The region has a newer peer on this store, so the local one was removed, even if it never learned of that.
@@ -87,7 +87,7 @@ export class Lifecycle {
   }
 
   /** Speeds up a destruction if a newer peer is waiting for it, or a candidate that needs to learn the region's fate. */
-  #hurryBurial({ regionId, to, message }: RaftEnvelope): undefined {
+  #hurryDestruction({ regionId, to, message }: RaftEnvelope): undefined {
     if (votes.has(message.type) || to.peerId > (this.#tombstoneOf(regionId)?.peerId ?? 0)) this.#shared.flushes.hurry()
   }
 

@@ -17,7 +17,7 @@ export interface Decompressor {
 }
 
 /** Compression counts as ineffective if a segment of at least `bytesMin` keeps more than `shareMax` of its size. */
-const judged = { bytesMin: 1 << 10, shareMax: 0.95 } as const
+const ineffective = { bytesMin: 1 << 10, shareMax: 0.95 } as const
 const skipsMax = 32
 
 /** Skips compression on a stream whose data does not shrink, and tries again at doubling intervals. */
@@ -25,10 +25,10 @@ export class CompressionTrial {
   #skips = 0
   #left = 0
 
-  shouldTry(plainBytes: number): boolean { return plainBytes < judged.bytesMin || this.#left-- <= 0 }
+  shouldTry(plainBytes: number): boolean { return plainBytes < ineffective.bytesMin || this.#left-- <= 0 }
 
   record(plainBytes: number, compressedBytes: number): void {
-    if (plainBytes < judged.bytesMin) return
-    this.#left = this.#skips = compressedBytes > plainBytes * judged.shareMax ? Math.min(2 * this.#skips + 1, skipsMax) : 0
+    if (plainBytes < ineffective.bytesMin) return
+    this.#left = this.#skips = compressedBytes > plainBytes * ineffective.shareMax ? Math.min(2 * this.#skips + 1, skipsMax) : 0
   }
 }

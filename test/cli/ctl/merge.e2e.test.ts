@@ -31,7 +31,7 @@ t.test('karst ctl region merge', async t => {
   t.match(await merge({ ...first, id: 99_999 }, first), { code: 1, err: /no region 99999/ })
   t.match(await merge(first, third), { code: 1, err: /is not adjacent to/ })
   for (const [source, target] of [[first, second], [second, third]] as const) {
-    await until('PD takes the wish', async () => (await merge(source, target)).code === 0)
+    await until('PD accepts the operator', async () => (await merge(source, target)).code === 0)
     await until('one region less', async () => (await routes()).every(({ id }) => id !== source.id))
   }
   t.same((await routes()).map(({ id }) => id), [third.id])

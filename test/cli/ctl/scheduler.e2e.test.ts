@@ -30,7 +30,7 @@ t.test('scatter, evict, explain, remove', async t => {
   const [first, second] = cluster.stores.map(store => store.storeId) as [number, number]
   const keys = [...'bcdefghi']
   for (const key of keys) await client.raw.put(key, key)
-  // A crowded machine must not make a store slow.
+  // An overloaded machine must not make a store slow.
   await until('PD schedules', () => pd.changeScheduling({ action: 'pause', scheduler: 'evict-slow-store' }).then(() => true, () => false))
 
   const scattered = await ctl(`region scatter 99999 --split-at ${keys.join(' ')} --json`)

@@ -76,9 +76,9 @@ t.test('a playground of processes: write, kill -9 the leader, go on, restart, st
   t.equal(put.code, 0, put.err)
   t.match(await karst(['kv', 'get', 'hello', ...pd]), { code: 0, out: 'there\n' })
   await until('the playground tells', () => playground.text.err.includes('exited: SIGKILL'))
-  const told = /\n {2}\S*karst\.mjs (store .*)\n/.exec(playground.text.err)?.[1]
-  t.ok(told, 'it says how to start it again')
-  const again = serve(t, [...(told ?? '').split(' '), '--json'], { cwd })
+  const printed = /\n {2}\S*karst\.mjs (store .*)\n/.exec(playground.text.err)?.[1]
+  t.ok(printed, 'it says how to start it again')
+  const again = serve(t, [...(printed ?? '').split(' '), '--json'], { cwd })
   t.match(await again.line, { ready: true, storeId: victim.storeId, address: victim.address })
 
   again.signal('SIGTERM')

@@ -201,9 +201,9 @@ t.test('replicas: a learner joins, is promoted, until there are three', async t 
     { beats: [beat({ id: ids.regionId, confVer, peers })] }).operators[0]?.kind, 'transferLeader')
   t.same(mustOk(group, 'RegionHeartbeat',
     { beats: [beat({ id: ids.regionId, confVer, peers, leader: peers[1]!, term: 6 })] }).operators, [])
-  const stranger = must(group, 'AddOperator',
+  const unknownRegion = must(group, 'AddOperator',
     { operator: { ...manual, peer: { ...peers[0]!, peerId: peerId(77_777) } } })
-  t.equal(!stranger.ok && stranger.error.kind, 'InvalidArgument')
+  t.equal(!unknownRegion.ok && unknownRegion.error.kind, 'InvalidArgument')
 })
 
 t.test('three members: one leads, the others redirect; a killed leader is replaced soon and nothing is lost',

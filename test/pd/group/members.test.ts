@@ -117,9 +117,9 @@ t.test('a member that is removed while it is down exits, also when it learns of 
   }))
 
 t.test('a member that never starts is listed as such and does not count', t => play(t, { members: 3, stores: 0 }, async c => {
-  const ghost = await c.pd.addMember('ghost')
-  t.equal(await c.pd.addMember('ghost'), ghost)
-  t.same([...ClusterState.decode(leaderOf(c).state.encode()).awaitedMembers], [[ghost, 0]])
+  const unstarted = await c.pd.addMember('unstarted')
+  t.equal(await c.pd.addMember('unstarted'), unstarted)
+  t.same([...ClusterState.decode(leaderOf(c).state.encode()).awaitedMembers], [[unstarted, 0]])
   await c.startStore('store-1')
   await c.until('it holds no feature back', () => leaderOf(c).state.features !== 0n)
   for (const name of ['pd-1', 'pd-2']) c.kill(name)
@@ -128,10 +128,10 @@ t.test('a member that never starts is listed as such and does not count', t => p
   await c.startMember('pd-2')
   await c.startMember('pd-4')
   t.ok(await votes(c, 'pd-4') < 3_000)
-  t.equal(rolesAt(leaderOf(c))['ghost'], 'awaited')
+  t.equal(rolesAt(leaderOf(c))['unstarted'], 'awaited')
   t.match(pdMetrics(leaderOf(c)), { 'pd_members{role="awaited"}': 1, 'pd_members{role="voter"}': 4, pd_members_silent: 1 })
-  t.match(await refusalOf(c.pd.transferPdLeader(ghost)), /only a voter/)
-  await c.pd.removeMember(ghost)
+  t.match(await refusalOf(c.pd.transferPdLeader(unstarted)), /only a voter/)
+  await c.pd.removeMember(unstarted)
   t.same(Object.keys(rolesAt(leaderOf(c))), ['pd-1', 'pd-2', 'pd-3', 'pd-4'])
 }))
 
@@ -279,16 +279,16 @@ t.test('a sole member goes on routing while its disk hangs', t => play(t, { memb
 t.test('each cluster metric is reported by one member, and none for a tombstone store', t => play(t, { members: 3, stores: 4 }, async c => {
   const own = /^pd_(is_leader|has_lease|raft_|disk_|region_sync_)/
   const scrape = (): [string, number][] => [...c.members.values()].flatMap(node => Object.entries(pdMetrics(node))).filter(([name]) => !own.test(name))
-  const buried = (await c.pd.getStores()).at(-1)!
+  const tombstoned = (await c.pd.getStores()).at(-1)!
   c.kill('store-4')
-  for (const state of ['offline', 'tombstone'] as const) await c.pd.putStore({ ...buried, state }, true)
+  for (const state of ['offline', 'tombstone'] as const) await c.pd.putStore({ ...tombstoned, state }, true)
   for (const id of [1, 2, 1]) {
     await c.pd.transferPdLeader(id)
     await c.sleep(10_000)
     const figures = Object.fromEntries(scrape())
     t.equal(Object.keys(figures).length, scrape().length, 'none twice')
     t.match(figures, { pd_regions: 1, 'pd_stores_by_state{state="up"}': 3, 'pd_stores_by_state{state="unheard"}': 0 })
-    t.same(Object.keys(figures).filter(name => name.includes(`store="${buried.storeId}"`)), [])
+    t.same(Object.keys(figures).filter(name => name.includes(`store="${tombstoned.storeId}"`)), [])
   }
 }))
 

@@ -21,7 +21,7 @@ const anySize = { bytes: Infinity, keys: Infinity, rules: noRules }
 const on = (...stores: number[]): PeerRef[] => stores.map(store => peer(store + 10, store))
 
 type Shape = NonNullable<Parameters<typeof beat>[0]> & { readonly mib: number }
-const told = ({ mib, ...shape }: Shape): RegionBeat => ({ ...beat(shape), approximateBytes: mib << 20 })
+const heartbeatOf = ({ mib, ...shape }: Shape): RegionBeat => ({ ...beat(shape), approximateBytes: mib << 20 })
 
 /** Regions side by side, `[id, MiB, stores]`, from left to right. */
 function side(...regions: [number, number, number[]?][]): [Shape, ...Shape[]] {
@@ -30,7 +30,7 @@ function side(...regions: [number, number, number[]?][]): [Shape, ...Shape[]] {
     ({ id, start: edge(at), end: edge(at + 1), peers: on(...stores), mib })) as [Shape, ...Shape[]]
 }
 
-const recordOf = (shape: Shape): RegionRecord => RegionRecord.fromHeartbeat(told(shape))
+const recordOf = (shape: Shape): RegionRecord => RegionRecord.fromHeartbeat(heartbeatOf(shape))
 
 class Model {
   readonly world = new World(1)
@@ -46,13 +46,13 @@ class Model {
     takeId: () => this.#id++, bounds: () => anySize, isPossible: () => true, isOverdue: () => false, nodeOf: () => undefined,
   })
 
-  tell(...regions: Shape[]): void { for (const region of regions) this.tree.putHeartbeat(told(region)) }
+  tell(...regions: Shape[]): void { for (const region of regions) this.tree.putHeartbeat(heartbeatOf(region)) }
   patrol(afterMs = 1_000): string[] {
     this.world.runFor(afterMs)
     this.merger.patrol(this.world.nowMs)
     return this.operators.all().map(({ operator: { regionId: id }, steps }) => {
-      const wish = steps.at(-1)!
-      return `${id}>${wish.kind === 'mergeRegion' ? wish.target : wish.kind}`
+      const lastStep = steps.at(-1)!
+      return `${id}>${lastStep.kind === 'mergeRegion' ? lastStep.target : lastStep.kind}`
     })
   }
 }

@@ -1,4 +1,4 @@
-/** Wishes of people: what costs the quorum or the last copy is refused, or asks for force and says what is lost. */
+/** Manual operators: one that would cost the quorum or the last copy is refused, or needs force and says what would be lost. */
 import t from 'tap'
 import { utf8 } from '../../../src/common/bytes.js'
 import { regionId, storeId } from '../../../src/common/ids.js'
@@ -74,7 +74,7 @@ class Cluster {
     }
   }
 
-  bury(id: number, force: boolean): string {
+  tombstone(id: number, force: boolean): string {
     const result = must(this.group, 'PutStore', { store: store(id, { state: 'tombstone' }), force, incarnation: 0, previous: [] })
     return result.ok ? 'ok' : (result.error as { reason: string }).reason
   }
@@ -131,7 +131,7 @@ t.test('invalid operators are refused with a reason', async t => {
   t.match(cluster.add('removePeer', peer(99, d)), /not in region/)
   cluster.offline(d)
   t.match(cluster.add('addLearner', peer(0, d)), /is offline/)
-  t.equal(cluster.bury(d, false), 'ok', 'it holds nothing')
+  t.equal(cluster.tombstone(d, false), 'ok', 'it holds nothing')
   t.match(cluster.add('addLearner', peer(0, d)), /is tombstone/)
   cluster.silence([a, b])
   t.match(cluster.add('transferLeader', cluster.peers[2]!), /does not respond/)
@@ -195,18 +195,18 @@ t.test('an operator that became unsafe before it ran is cancelled', async t => {
 t.test('tombstoning a store with replicas lists what each region loses, and needs force', async t => {
   const cluster = new Cluster(3)
   const [a, b, c] = cluster.stores as [number, number, number]
-  t.match(cluster.bury(c, false), /must be offline/)
+  t.match(cluster.tombstone(c, false), /must be offline/)
   cluster.offline(c)
-  t.match(cluster.bury(c, false), /holds replicas of 1 regions: they would be under-replicated/)
+  t.match(cluster.tombstone(c, false), /holds replicas of 1 regions: they would be under-replicated/)
   cluster.offline(b)
   cluster.silence([a])
-  t.match(cluster.bury(b, false), new RegExp(`regions ${cluster.id} would lose their quorum.*--force`))
+  t.match(cluster.tombstone(b, false), new RegExp(`regions ${cluster.id} would lose their quorum.*--force`))
   cluster.silence([b])
   cluster.offline(a)
-  t.match(cluster.bury(a, false), /would lose their quorum/)
+  t.match(cluster.tombstone(a, false), /would lose their quorum/)
   cluster.silence([])
-  t.match(cluster.bury(a, false), new RegExp(`regions ${cluster.id} would lose their last healthy copy.*--force`))
-  t.equal(cluster.bury(a, true), 'ok')
+  t.match(cluster.tombstone(a, false), new RegExp(`regions ${cluster.id} would lose their last healthy copy.*--force`))
+  t.equal(cluster.tombstone(a, true), 'ok')
   t.equal(mustOk(cluster.group, 'GetStores', {}).stores.find(one => one.storeId === a)?.state, 'tombstone')
 })
 
@@ -216,6 +216,6 @@ t.test('PD cannot say what a store holds until all regions have reported', async
   cluster.offline(d)
   cluster.group.kill(cluster.group.members[0]!, 1)
   cluster.group.start(cluster.group.members[0]!)
-  t.match(cluster.bury(d, false), /not all regions have reported/)
-  t.equal(cluster.bury(d, true), 'ok')
+  t.match(cluster.tombstone(d, false), /not all regions have reported/)
+  t.equal(cluster.tombstone(d, true), 'ok')
 })

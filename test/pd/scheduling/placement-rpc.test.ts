@@ -45,12 +45,12 @@ class Cluster {
     this.group.world.runFor(300)
   }
 
-  /** The region reports; its leader does what PD wishes of leadership. @returns that wish */
+  /** Sends the region's heartbeat, and executes any leader transfer in the response. @returns the operator */
   beat(): string {
     const shape = { id: this.#region, confVer: this.confVer, peers: this.peers, leader: this.leader }
-    const [wish] = mustOk(this.group, 'RegionHeartbeat', { beats: [beat(shape)] }).operators
-    if (wish?.kind === 'transferLeader') this.leader = this.peers.find(one => one.peerId === wish.peer.peerId)!
-    return wish?.kind ?? 'nothing'
+    const [operator] = mustOk(this.group, 'RegionHeartbeat', { beats: [beat(shape)] }).operators
+    if (operator?.kind === 'transferLeader') this.leader = this.peers.find(one => one.peerId === operator.peer.peerId)!
+    return operator?.kind ?? 'nothing'
   }
 
   set(rules: unknown): unknown {

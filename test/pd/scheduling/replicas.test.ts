@@ -12,7 +12,7 @@ import { StoreLiveness } from '../../../src/pd/core/store-liveness.js'
 import { noSpaceKnown } from '../../../src/pd/core/store-space.js'
 import type { Liveness } from '../../../src/pd/core/store-liveness.js'
 import type { StoreMeta } from '../../../src/wire/messages.js'
-import { dice } from '../kit.js'
+import { seededRandom } from '../kit.js'
 import { beat, peer, stats, store } from '../samples.js'
 
 const config = defaultPdConfig
@@ -118,7 +118,7 @@ t.test('replicas prefer stores that differ in their labels', async t => {
 t.test('from any start the checker reaches three good replicas and never breaks a majority', async t => {
   for (let seed = 1; seed <= 1_000; seed++) {
     const around = { ...emptyContext, mayReplace: seed > 500 }
-    const random = dice(seed)
+    const random = seededRandom(seed)
     const below = (bound: number): number => Math.floor(random() * bound)
     const count = 4 + below(4)
     const stores = Array.from({ length: count }, (_, i) => view(i + 1))
@@ -184,8 +184,8 @@ t.test('operators end as done, void or late, and manual ones go first', async t 
   t.ok(operators.add(planOf({ ...add, peer: { ...add.peer, peerId: peerId(12) } }), 'manual', 0), 'takes the checker\'s place')
   t.notOk(operators.add(planOf(add), 'checker', 1))
   t.ok(operators.add(planOf(add), 'manual', 1), 'who lost the answer asks again for a replica on the same store; the id is PD\'s to give')
-  t.match(operators.of(regionId), { peer: { peerId: 12 } }, 'and the first wish stands')
-  t.notOk(operators.add(planOf({ ...add, peer: peer(9, 3, 'learner') }), 'manual', 1), 'another wish has to wait')
+  t.match(operators.of(regionId), { peer: { peerId: 12 } }, 'and the first operator stays')
+  t.notOk(operators.add(planOf({ ...add, peer: peer(9, 3, 'learner') }), 'manual', 1), 'another operator has to wait')
   operators.expire(1_000)
   t.equal(operators.size, 0)
 })
@@ -197,9 +197,9 @@ t.test('an operator with several steps advances by the region\'s reports, and ea
     RegionRecord.fromHeartbeat(beat({ confVer, peers, ...more }))
   const { regionId } = record(1, [first])
   const epoch = { confVer: 4, version: 1 }
-  const wish = { kind: 'changePeers' as const, regionId, epoch, peers: [peer(0, 4), { ...third, role: 'learner' as const }] }
-  t.equal(newPeersOf(wish), 1)
-  const plan = manualPlan(wish, epoch, 40)
+  const manualOperator = { kind: 'changePeers' as const, regionId, epoch, peers: [peer(0, 4), { ...third, role: 'learner' as const }] }
+  t.equal(newPeersOf(manualOperator), 1)
+  const plan = manualPlan(manualOperator, epoch, 40)
   t.same(plan.steps.map(one => one.kind), ['addLearner', 'changePeers', 'removePeer'])
   const learner = peer(40, 4, 'learner')
   const at = (): string => `${operators.of(regionId)?.kind} ${operators.of(regionId)?.epoch.confVer}`
@@ -208,7 +208,7 @@ t.test('an operator with several steps advances by the region\'s reports, and ea
   begin()
   t.equal(operators.observe(record(4, [first, second, third]), 10), undefined)
   t.equal(at(), 'addLearner 4')
-  t.ok(operators.add(manualPlan(wish, epoch, 50), 'manual', 10), 'who lost the answer asks again')
+  t.ok(operators.add(manualPlan(manualOperator, epoch, 50), 'manual', 10), 'who lost the answer asks again')
   const catchingUp = record(5, [first, second, third, learner], { pending: [learner] })
   for (const nowMs of [900, 1_800, 2_700]) t.equal(operators.observe(catchingUp, nowMs), undefined, 'a learner may take its time')
   t.equal(at(), 'addLearner 4')

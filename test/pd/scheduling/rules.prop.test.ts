@@ -1,4 +1,4 @@
-/** Rules, stores and replicas as dice have them: the checker brings each region to what can be had, and never below a live majority. */
+/** Random rules, stores and replicas: the checker brings each region to the best possible placement, and never below a live majority. */
 import t from 'tap'
 import type { PeerRef } from '../../../src/common/region.js'
 import { defaultPdConfig } from '../../../src/pd/config.js'
@@ -14,7 +14,7 @@ import { ruleRoles } from '../../../src/pd/core/rules/rule.js'
 import type { LabelConstraint, PlacementRule } from '../../../src/pd/core/rules/rule.js'
 import { violationsOf } from '../../../src/pd/core/rules/violations.js'
 import type { StoreView } from '../../../src/pd/core/store-view.js'
-import { dice } from '../kit.js'
+import { seededRandom } from '../kit.js'
 import { rounds } from '../../long.js'
 import { RegionModel, storeAt, storesOf } from './rules-model.js'
 import { peer } from '../samples.js'
@@ -24,7 +24,7 @@ const { locationLabels } = defaultPdConfig
 
 class Draw {
   readonly #random: () => number
-  constructor(seed: number) { this.#random = dice(seed) }
+  constructor(seed: number) { this.#random = seededRandom(seed) }
   below(bound: number): number { return Math.floor(this.#random() * bound) }
   pick<T>(list: readonly T[]): T { return list[this.below(list.length)]! }
   some<T>(list: readonly T[]): T[] { return list.filter(() => this.below(2) === 0) }
@@ -80,14 +80,14 @@ function runOne(seed: number): 'refused' | 'whole' | 'short' {
   const aliveMin = Math.min(region.alive, rules.voters)
   const history: string[] = []
   for (let steps = 0; ; steps++) {
-    const told = (text: string): Error => new Error(`seed ${seed}: ${text}; ${history.join(' → ')}`)
+    const failure = (text: string): Error => new Error(`seed ${seed}: ${text}; ${history.join(' → ')}`)
     const next = checkReplicas(region.record(), views, { ...defaultPdConfig, rules: layout.value }, around)
     history.push(`${region.describe()}: ${next.kind} ${next.reason}`)
     if (next.kind === 'none') break
-    if (steps > 60) throw told('no end')
+    if (steps > 60) throw failure('no end')
     region.do(next)
-    if (region.alive * 2 <= region.voters.length) throw told('no live majority')
-    if (region.alive < aliveMin) throw told(`${region.alive} voters live, there were ${aliveMin}`)
+    if (region.alive * 2 <= region.voters.length) throw failure('no live majority')
+    if (region.alive < aliveMin) throw failure(`${region.alive} voters live, there were ${aliveMin}`)
   }
   const record = region.record()
   const good = region.peers.map(one => peerViewOf(one, record, views, defaultPdConfig, true)).filter(view => !view.isLost)

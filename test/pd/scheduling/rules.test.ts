@@ -120,9 +120,9 @@ t.test('leaders in dc1, one voter each in dc2 and dc3', async t => {
   const stores = [at(1, 'dc1'), at(2, 'dc2'), at(3, 'dc3'), at(4, 'dc2'), at(5, 'dc3')]
   const region = new RegionModel(peersOf('2 3 1'), () => true)
   t.same(play(region, stores, rules), ['1! 2 3', 'none: all replicas are in place'])
-  const crowded = new RegionModel(peersOf('2 4 3'), () => true)
-  t.same(play(crowded, stores, rules).at(-1), 'none: all replicas are in place')
-  t.match(crowded.describe(), '1! 3 4')
+  const colocated = new RegionModel(peersOf('2 4 3'), () => true)
+  t.same(play(colocated, stores, rules).at(-1), 'none: all replicas are in place')
+  t.match(colocated.describe(), '1! 3 4')
   const record = region.record()
   const config = { ...defaultPdConfig, rules }
   const [first, second] = [region.peers.find(one => one.storeId === 1)!, region.peers.find(one => one.storeId === 2)!]
@@ -211,9 +211,9 @@ t.test('PD\'s JSON round-trips, and all errors are reported at once with the all
 t.test('rules and labels are in PD\'s state: the same bytes everywhere, and without any it is as it was', async t => {
   const state = new ClusterState()
   state.apply({ kind: 'allocIds', count: 9 })
-  const told = (labels: Record<string, string>): void => { state.apply({ kind: 'putStore', store: store(3, { labels }) }) }
+  const register = (labels: Record<string, string>): void => { state.apply({ kind: 'putStore', store: store(3, { labels }) }) }
   const labels = (of = state): unknown => of.stores.get(storeId(3))?.labels
-  told({ dc: 'a', host: 'h' })
+  register({ dc: 'a', host: 'h' })
   const before = state.encode()
   const apply = (command: PdCommand): boolean => {
     const { command: again } = decodeProposal(encodeProposal({ incarnation: 1, sequence: 1 }, command))
@@ -221,17 +221,17 @@ t.test('rules and labels are in PD\'s state: the same bytes everywhere, and with
   }
   t.ok(apply({ kind: 'labelStore', storeId: storeId(3), labels: { dc: 'b', host: '', disk: 'ssd' } }))
   t.same(labels(), { dc: 'b', disk: 'ssd' })
-  told({ dc: 'a', host: 'h' })
+  register({ dc: 'a', host: 'h' })
   t.same(labels(), { dc: 'b', disk: 'ssd' }, 'what people said stands over a restart of the store')
   const changes = parsePlacement(JSON.stringify(rule('x', { count: 2, ...inDc('b') })))
   t.ok(changes.ok && apply({ kind: 'changePlacement', changes: changes.value }))
   const again = ClusterState.decode(state.encode())
   t.same(again.encode(), state.encode())
   t.same(again.placement.effective(defaultPdConfig), state.placement.effective(defaultPdConfig))
-  told({ dc: 'c', host: 'h' })
+  register({ dc: 'c', host: 'h' })
   t.same(labels(), { dc: 'c', disk: 'ssd' }, 'until the store says something else of that label')
   t.ok(apply({ kind: 'labelStore', storeId: storeId(3), labels: { dc: 'a', host: 'h', disk: '' } }))
-  told({ dc: 'a', host: 'h' })
+  register({ dc: 'a', host: 'h' })
   t.ok(apply({ kind: 'changePlacement', changes: [{ kind: 'removeRule', group: 'pd', id: 'x' }] }))
   t.same(state.encode(), before)
 })

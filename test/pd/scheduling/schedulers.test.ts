@@ -1,4 +1,4 @@
-/** Schedulers that people add, and what PD answers to wrong wishes; in the model. */
+/** Schedulers that administrators add, and PD's responses to invalid requests, in the model. */
 import t from 'tap'
 import { regionId, storeId } from '../../../src/common/ids.js'
 import { ClusterState } from '../../../src/pd/core/cluster-state.js'
@@ -7,7 +7,7 @@ import { keyOf } from '../../../src/sim/pd-model/model-region.js'
 import type { ModelRegion } from '../../../src/sim/pd-model/model-region.js'
 import { evenly } from '../../../src/sim/pd-model/model.js'
 import { Group, must, World } from '../kit.js'
-import { mib, minute, Model, rangeOf, wish } from '../model-kit.js'
+import { mib, minute, Model, rangeOf, command } from '../model-kit.js'
 
 const replicasOf = (model: Model, regions: readonly ModelRegion[]): number[] =>
   model.stores.map(store => regions.filter(region => region.peers.some(peer => peer.storeId === store.storeId)).length)
@@ -27,8 +27,8 @@ t.test('an eviction outlives the leader of PD, and goes with its store', async t
   model.until('they are back', () => store.led.size === 20, 20_000)
   model.remove(store)
   model.until('it is removed', () => model.isRemoved(store), minute)
-  t.match(model.ask('ChangeScheduling', wish('remove', 'evict-leader-4')), { error: { reason: /there is no scheduler "evict-leader-4"/ } })
-  t.match(model.ask('ChangeScheduling', wish('add', 'evict-leader-4')), { error: { reason: 'store 4 is a tombstone' } })
+  t.match(model.ask('ChangeScheduling', command('remove', 'evict-leader-4')), { error: { reason: /there is no scheduler "evict-leader-4"/ } })
+  t.match(model.ask('ChangeScheduling', command('add', 'evict-leader-4')), { error: { reason: 'store 4 is a tombstone' } })
   t.notMatch(Object.keys(scheduleMetrics(model.pd.leadership)).join(), /4"/)
 })
 
@@ -154,15 +154,16 @@ t.test('each invalid scheduler request is refused with the allowed values, and c
   const before = model.pd.state.encode()
   t.same(ClusterState.decode(before).scheduling.schedulers, model.pd.state.scheduling.schedulers)
   const wrong = [
-    [wish('add', 'balance-leeder'), /the schedulers are .*evict-leader-STORE.*balance-leader/], [wish('add', 'evict-leader'), /the schedulers are/],
-    [wish('add', 'evict-leader-01'), /the schedulers are/], [wish('add', 'balance-leader-1'), /the schedulers are/], [wish('add', 'all'), /the schedulers are/],
-    [wish('add', 'scatter-range-"\n'), /the schedulers are/], [wish('add', 'evict-leader-9'), /no store 9; there are 1, 2, 3/],
-    [wish('add', 'grant-leader-1'), /conflicts with evict-leader-1/], [wish('add', 'scatter-range-b'), /overlap those of scatter-range-a/],
-    [wish('add', 'scatter-range-b', { start: keyOf(2), end: keyOf(1) }), /must be above its start/],
-    [wish('add', 'scatter-range-b', { start: new Uint8Array(1 << 20) }), /at most \d+ bytes/],
-    [wish('add', 'shuffle-leader', { end: keyOf(1) }), /only scatter-range/], [wish('remove', 'all'), /there are evict-stopping-store/],
-    [wish('pause', 'shuffle-leader'), /there are /], [wish('slow', '', { storeId: storeId(1) }), /the actions are add, remove/],
-    [wish('limit', '', { limit: 5 }), /no store 0/], [wish('limit', '', { storeId: storeId(1), limit: 2e6 }), /1 to 1000000/],
+    [command('add', 'balance-leeder'), /the schedulers are .*evict-leader-STORE.*balance-leader/], [command('add', 'evict-leader'), /the schedulers are/],
+    [command('add', 'evict-leader-01'), /the schedulers are/], [command('add', 'balance-leader-1'), /the schedulers are/],
+    [command('add', 'all'), /the schedulers are/],
+    [command('add', 'scatter-range-"\n'), /the schedulers are/], [command('add', 'evict-leader-9'), /no store 9; there are 1, 2, 3/],
+    [command('add', 'grant-leader-1'), /conflicts with evict-leader-1/], [command('add', 'scatter-range-b'), /overlap those of scatter-range-a/],
+    [command('add', 'scatter-range-b', { start: keyOf(2), end: keyOf(1) }), /must be above its start/],
+    [command('add', 'scatter-range-b', { start: new Uint8Array(1 << 20) }), /at most \d+ bytes/],
+    [command('add', 'shuffle-leader', { end: keyOf(1) }), /only scatter-range/], [command('remove', 'all'), /there are evict-stopping-store/],
+    [command('pause', 'shuffle-leader'), /there are /], [command('slow', '', { storeId: storeId(1) }), /the actions are add, remove/],
+    [command('limit', '', { limit: 5 }), /no store 0/], [command('limit', '', { storeId: storeId(1), limit: 2e6 }), /1 to 1000000/],
   ] as const
   for (const [asked, reason] of wrong) t.match(model.ask('ChangeScheduling', asked), { error: { kind: 'InvalidArgument', reason } })
   t.same(model.pd.state.encode(), before)
@@ -177,6 +178,6 @@ t.test('each invalid scheduler request is refused with the allowed values, and c
 t.test('nothing about schedulers is proposed before all nodes know them', async t => {
   const group = new Group(new World(1), 1)
   group.startAll()
-  t.match(must(group, 'ChangeScheduling', wish('pause', 'all')), { error: { kind: 'Unimplemented' } })
+  t.match(must(group, 'ChangeScheduling', command('pause', 'all')), { error: { kind: 'Unimplemented' } })
   t.ok(group.awaitLeader().node!.state.scheduling.isUntouched)
 })

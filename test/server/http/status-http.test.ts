@@ -175,13 +175,13 @@ t.test('a client that pipelines endless responses without reading holds bounded 
   })
   const socket = connect(Number(address.split(':')[1]), '127.0.0.1')
   socket.write('GET /endless HTTP/1.1\r\nhost: localhost\r\nvia: proxy\r\n\r\n'.repeat(2 * pagesOpenMax))
-  const strangerGets = (code: number): Promise<true> =>
+  const remoteClientGets = (code: number): Promise<true> =>
     waitFor(String(code), patienceMs, async () => (await ask(address, '/', { headers: { via: 'proxy' } })).code === code || undefined)
   await waitFor('the requests', patienceMs, async () => asked.first >= shareOf(pagesOpenMax) || undefined)
-  await strangerGets(429)
+  await remoteClientGets(429)
   t.equal((await ask(address, '/')).code, 200)
   t.equal(asked.first, shareOf(pagesOpenMax))
   t.ok(asked.all < 4 * pagesOpenMax, `${asked.all} pieces`)
   socket.destroy()
-  await strangerGets(200)
+  await remoteClientGets(200)
 })

@@ -1,4 +1,4 @@
-/** Each alarm of ops/alerts.yml: the thing is made to happen to real nodes in virtual time, and Prometheus' own code judges their figures. */
+/** Each alarm of ops/alerts.yml: its cause is injected into real nodes in virtual time, and promtool evaluates their metrics. */
 import { readFileSync, rmSync } from 'node:fs'
 import t from 'tap'
 import type { Test } from 'tap'

@@ -53,8 +53,8 @@ async function pagesUnderLoad(dataDir: string): Promise<string[]> {
 const refused = { context: { regionId: regionId(999), epoch: { confVer: 1, version: 1 }, peerId: peerId(0), timeoutMs: 0 }, key: utf8('r\0\0\0k') }
 
 function missingIn(pages: readonly string[]): string[] {
-  const told = new Set(pages.join('\n').match(/^karst_\w+/gm))
-  return [...metricsIn(boardText + rules), 'karst_client_retry_seconds_bucket'].filter(name => !told.has(name))
+  const reported = new Set(pages.join('\n').match(/^karst_\w+/gm))
+  return [...metricsIn(boardText + rules), 'karst_client_retry_seconds_bucket'].filter(name => !reported.has(name))
 }
 
 t.test('promtool accepts the pages of client, stores and PD, and ops/ names only what is on them', async t => {

@@ -31,33 +31,33 @@ class Endpoint {
 }
 
 t.test('each has its own latency, and counts in the stages', async t => {
-  const door = new Endpoint()
-  t.equal(new Set([door.put(), door.put(), door.put()].map(({ trace }) => trace)).size, 1)
-  door.latencies.isOn = false
-  t.equal(door.put().trace, undefined)
-  for (const answer of door.answers) {
-    door.world.runFor(40)
+  const endpoint = new Endpoint()
+  t.equal(new Set([endpoint.put(), endpoint.put(), endpoint.put()].map(({ trace }) => trace)).size, 1)
+  endpoint.latencies.isOn = false
+  t.equal(endpoint.put().trace, undefined)
+  for (const answer of endpoint.answers) {
+    endpoint.world.runFor(40)
     answer()
   }
-  t.has(door.latencies.metrics(), {
+  t.has(endpoint.latencies.metrics(), {
     'request_seconds_count{kind="RawPut"}': 3, 'request_seconds_sum{kind="RawPut"}': 0.24, 'request_stage_seconds_count{stage="propose"}': 3,
     slow_requests_total: 1,
   })
 })
 
 t.test('a request that differs or comes late has its own trace', async t => {
-  const door = new Endpoint()
+  const endpoint = new Endpoint()
   const differences: Partial<RequestContext>[] = [
     { regionId: regionId(2) }, { peerId: peerId(2) }, { timeoutMs: 2 }, { epoch: { confVer: 2, version: 1 } },
     { epoch: { confVer: 1, version: 2 } }, { extras: { explain: true } as RequestExtras },
   ]
   for (const difference of differences) {
-    t.equal(new Set([door.put(), door.put({ ...plain, ...difference }), door.put()].map(({ trace }) => trace)).size, 3)
+    t.equal(new Set([endpoint.put(), endpoint.put({ ...plain, ...difference }), endpoint.put()].map(({ trace }) => trace)).size, 3)
   }
-  const early = door.put()
-  door.world.runFor(1)
-  const late = door.put()
+  const early = endpoint.put()
+  endpoint.world.runFor(1)
+  const late = endpoint.put()
   t.not(late.trace, early.trace)
   late.trace!.enter(Stage.append)
-  t.not(door.put().trace, late.trace)
+  t.not(endpoint.put().trace, late.trace)
 })

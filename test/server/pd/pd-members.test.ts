@@ -129,11 +129,11 @@ t.test('a member that lost its folder cannot rejoin under its old identity; the 
   t.equal(again.memberId, newId, 'on its folder it is who it was')
   t.ok(Number(await pd.tso(1)) > ids)
   t.same(members.fatal, [])
-  // Somebody else with an empty folder and this name, while the id has its bearer.
+  // Another process with an empty folder and this name, while the id is taken.
   await members.start(third)
   await members.stop(lost)
   members.wipe(lost)
-  await t.rejects(members.start(lost), { code: 'memberRefused' }, 'a new id has one bearer as well')
+  await t.rejects(members.start(lost), { code: 'memberRefused' }, 'a new id also belongs to one process')
 })
 
 t.test('a new member may have another address and use --join; it waits until it is added', async t => {

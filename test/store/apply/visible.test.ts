@@ -202,9 +202,9 @@ t.test('a delete of a range and a condition under it make two entries, and no ke
 })
 
 t.test('the engine applies batches before it confirms them, and the visible state never goes back', t => {
-  const told: (() => void)[] = []
+  const reported: (() => void)[] = []
   let isBusy = true
-  const engine = { tryWrite: () => !isBusy, submit: (_batch: Uint8Array, done: () => void) => { told.push(done) }, write: () => {} }
+  const engine = { tryWrite: () => !isBusy, submit: (_batch: Uint8Array, done: () => void) => { reported.push(done) }, write: () => {} }
   const applier = new Applier({ engine, guarded: (run: () => void) => { run() } } as unknown as ApplierPorts)
   applier.endReplay()
   const state = visibleState({ regionId: regionId(1) } as Region, logIndex(5), term(1))
@@ -218,7 +218,7 @@ t.test('the engine applies batches before it confirms them, and the visible stat
   apply(6)
   isBusy = false
   apply(7)
-  for (const done of told) done()
+  for (const done of reported) done()
   for (const run of applier.takeVisible()) run()
   t.equal(state.visibleIndex, 7)
   t.same(order, [6, 7])

@@ -13,7 +13,7 @@ import type { ApplyEvaluator, StoreConfig } from '../../../src/store/api.js'
 import { entryHeaderBytes } from '../../../src/store/apply/entry.js'
 import { RegionAudit } from '../../../src/sim/cluster/region-audit.js'
 import type { OracleFailure } from '../../../src/sim/failure.js'
-import { dice } from '../../engine/helpers.js'
+import { seededRandom } from '../../engine/helpers.js'
 import type { Machine } from '../kit.js'
 import { StoreCluster } from '../kit.js'
 
@@ -230,7 +230,7 @@ t.test('replicas with different clocks stay equal, and the test would detect a l
 t.test('after any mix of writes, splits, transfers, crashes and sweeps, live rows exist and replicas are equal', async t => {
   let swept = 0
   for (let seed = 1; seed <= 6; seed++) {
-    const { below } = dice(seed)
+    const { below } = seededRandom(seed)
     const cluster = startWith(t, { ...quick, ttlCheckMs: 300, idleFlushMs: 500 }, seed)
     const edges = new Set<string>()
     const lives = new Map<string, { readonly value: string; readonly untilMs: number }>()

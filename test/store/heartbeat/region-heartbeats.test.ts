@@ -1,6 +1,6 @@
 // What PD hears of regions: each change at once, and of those in which nothing happens a digest.
 import t from 'tap'
-import { retoldPerReport } from '../../../src/store/heartbeat/region-heartbeats.js'
+import { resentPerReport } from '../../../src/store/heartbeat/region-heartbeats.js'
 import { StoreCluster } from '../kit.js'
 
 const intervalMs = 1_000
@@ -13,17 +13,17 @@ function quietCluster(): StoreCluster {
     cluster.mustPut(key, '1')
   }
   cluster.world.runFor(5 * intervalMs)
-  cluster.told.length = 0
+  cluster.reportedRegions.length = 0
   return cluster
 }
 
 t.test('an idle region is not reported again; only one with writes is', t => {
   const cluster = quietCluster()
   cluster.world.runFor(20 * intervalMs)
-  t.same(cluster.told, [])
+  t.same(cluster.reportedRegions, [])
   cluster.mustPut('c', '2')
   cluster.world.runFor(3 * intervalMs)
-  t.same(cluster.told, [cluster.at('c')])
+  t.same(cluster.reportedRegions, [cluster.at('c')])
   t.same(cluster.fatal, [])
   t.end()
 })
@@ -33,11 +33,11 @@ t.test('all regions are resent after a digest mismatch, and to a new PD leader b
   const all = [...cluster.beats.keys()].sort()
   for (const machine of cluster.machines) machine.store!.onPdForgot()
   cluster.world.runFor(intervalMs / 10)
-  t.same(cluster.told.splice(0).sort(), all)
+  t.same(cluster.reportedRegions.splice(0).sort(), all)
   cluster.pdForgets = true
   cluster.world.runFor(1.5 * intervalMs)
   cluster.pdForgets = false
-  t.same([...new Set(cluster.told)].sort(), all)
+  t.same([...new Set(cluster.reportedRegions)].sort(), all)
   t.end()
 })
 
@@ -49,16 +49,16 @@ t.test('a new PD leader gets the latest changes at once and other regions gradua
   cluster.mustPut('k100', 'news')
   cluster.world.runFor(3 * intervalMs)
   const { store } = cluster.machines[0]!
-  cluster.told.length = 0
+  cluster.reportedRegions.length = 0
   store!.onPdForgot()
   cluster.world.runFor(20)
-  t.same([cluster.told.length, cluster.told.some(id => id === cluster.at('k100'))], [retoldPerReport, true])
+  t.same([cluster.reportedRegions.length, cluster.reportedRegions.some(id => id === cluster.at('k100'))], [resentPerReport, true])
   cluster.world.runFor(4 * intervalMs)
-  t.equal(new Set(cluster.told.splice(0)).size, 200)
+  t.equal(new Set(cluster.reportedRegions.splice(0)).size, 200)
   cluster.pdForgets = true
   store!.onPdForgot()
   cluster.world.runFor(intervalMs / 10)
-  t.equal(new Set(cluster.told).size, 200)
+  t.equal(new Set(cluster.reportedRegions).size, 200)
   t.end()
 })
 

@@ -179,10 +179,10 @@ t.test('what a joint change would cost is refused by the leader', t => {
   cluster.world.runFor(10_000)
   const region = cluster.region()
   const as = (store: number, role: 'voter' | 'learner'): PeerRef => ({ ...onStore(region, store), role })
-  const wish = (...peers: PeerRef[]): void => { cluster.operators.push({ kind: 'changePeers', regionId: regionId(1), epoch: region.epoch, peers }) }
-  wish(as(4, 'voter'), as(5, 'voter'), as(second.id, 'learner'))
-  wish(as(second.id, 'learner'), as(third.id, 'learner'), as(leader.id, 'learner'))
-  wish(as(second.id, 'voter'))
+  const changePeers = (...peers: PeerRef[]): void => { cluster.operators.push({ kind: 'changePeers', regionId: regionId(1), epoch: region.epoch, peers }) }
+  changePeers(as(4, 'voter'), as(5, 'voter'), as(second.id, 'learner'))
+  changePeers(as(second.id, 'learner'), as(third.id, 'learner'), as(leader.id, 'learner'))
+  changePeers(as(second.id, 'voter'))
   cluster.world.runFor(5_000)
   t.same(cluster.region().epoch, region.epoch, 'nothing has changed')
   t.same(cluster.fatal, [])

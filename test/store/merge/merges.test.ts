@@ -19,7 +19,7 @@ function halves(stores: number, seed: number, config = {}): { cluster: StoreClus
   return { cluster, left, right }
 }
 
-const wish = (cluster: StoreCluster, source: Region, target: Region): Operator =>
+const mergeOperator = (cluster: StoreCluster, source: Region, target: Region): Operator =>
   ({ kind: 'mergeRegion', regionId: source.regionId, epoch: cluster.region(source.regionId).epoch, target: target.regionId })
 
 const isGone = (machine: Machine, id: number): boolean => (machine.store?.peers(regionId(id)).length ?? 0) === 0
@@ -29,7 +29,7 @@ const isWhole = (cluster: StoreCluster, source: Region): boolean =>
     store!.peers(0).every(({ region }) => region.startKey.length === 0 && region.endKey.length === 0))
 
 function mustMerge(cluster: StoreCluster, source: Region, target: Region): void {
-  const operator = wish(cluster, source, target)
+  const operator = mergeOperator(cluster, source, target)
   cluster.operators.push(operator)
   const isDone = cluster.world.until(() => isWhole(cluster, source), 20_000)
   cluster.operators.length = 0
@@ -88,7 +88,7 @@ t.test('writes to the source are acknowledged by another store: the target shows
   cluster.world.runFor(500)
   second.isStalled = true
   cluster.mustPut('a', 'late')
-  cluster.operators.push(wish(cluster, left, right))
+  cluster.operators.push(mergeOperator(cluster, left, right))
   t.ok(cluster.world.until(() => isGone(second, left.regionId), 5_000), 'taken, and not in the engine yet')
   const merged = second.store!.peers(right.regionId)[0]!.region
   const read = cluster.get(second, 'a', merged)
@@ -110,7 +110,7 @@ t.test('a replica that was away during the merge gets it by entry, or by raft sn
     cluster.world.runFor(1_000)
     cluster.isolate(away.id)
     const others = cluster.machines.filter(machine => machine !== away)
-    cluster.operators.push(wish(cluster, left, right))
+    cluster.operators.push(mergeOperator(cluster, left, right))
     t.ok(cluster.world.until(() => others.every(machine => isGone(machine, left.regionId)), 10_000))
     cluster.operators.length = 0
     for (let at = 0; at < 40; at++) cluster.mustPut(at % 2 === 0 ? 'b' : 'x', `${at}`)
@@ -137,7 +137,7 @@ t.test('a split of the target cancels the merge: the source is rolled back on al
   cluster.keeps = envelope => envelope.regionId === right.regionId
   leader.store!.splitRegion(cluster.context(right), [utf8('x')], () => {})
   cluster.world.runFor(20)
-  cluster.operators.push(wish(cluster, left, right))
+  cluster.operators.push(mergeOperator(cluster, left, right))
   t.ok(cluster.world.until(() => epochs(left.regionId).every(epoch => epoch === '{"confVer":2,"version":3}'), 5_000), 'frozen')
   cluster.operators.length = 0
   const refused = cluster.get(cluster.leader(left.regionId)!, 'a')
@@ -147,7 +147,7 @@ t.test('a split of the target cancels the merge: the source is rolled back on al
   cluster.mustPut('a', 'a1')
   const middle = cluster.region(cluster.at('n'))
   t.not(middle.regionId, right.regionId)
-  cluster.operators.push(wish(cluster, left, middle))
+  cluster.operators.push(mergeOperator(cluster, left, middle))
   t.ok(cluster.world.until(() => cluster.machines.every(machine => isGone(machine, left.regionId)), 20_000))
   cluster.operators.length = 0
   t.same(['a', 'b', 'x'].map(key => cluster.mustGet(key)), ['a1', 'b0', 'x0'])
@@ -169,7 +169,7 @@ for (const end of ['merged', 'merged, and a store is down', 'moved'] as const) {
     cluster.keeps = ({ regionId: of, message }) => held.has(of) && (of !== id || message.type === MessageType.AppendResponse)
     leader.store!.splitRegion(cluster.context(target), [utf8('e')], () => {})
     cluster.world.runFor(20)
-    cluster.operators.push(wish(cluster, source, target))
+    cluster.operators.push(mergeOperator(cluster, source, target))
     t.ok(cluster.world.until(() => homes.every(({ store }) => store!.peers(source.regionId)[0]!.region.epoch.version > source.epoch.version), 500))
     cluster.operators.length = 0
     // The frozen source has no leader while its target leaves its side, and then its stores.
@@ -187,7 +187,7 @@ for (const end of ['merged', 'merged, and a store is down', 'moved'] as const) {
         operate({ kind: 'promoteLearner', ...place(), peer })
         operate({ kind: 'removePeer', ...place(), peer: old })
       }
-    } else cluster.operators.push(wish(cluster, target, far))
+    } else cluster.operators.push(mergeOperator(cluster, target, far))
     t.ok(cluster.world.until(() => homes.every(machine => isGone(machine, id)), 20_000))
     cluster.operators.length = 0
     if (end === 'merged, and a store is down') cluster.kill(homes[2]!)
@@ -206,7 +206,7 @@ for (const laterMerges of [0, 2]) {
     const at = (key: string): Region => cluster.region(cluster.at(key))
     const split = (key: string): void => { for (const part of cluster.mustSplit(key)) cluster.elect(part.regionId) }
     const merge = (source: Region, target: Region): void => {
-      cluster.operators.push(wish(cluster, source, target))
+      cluster.operators.push(mergeOperator(cluster, source, target))
       t.ok(cluster.world.until(() => cluster.machines.every(machine => isGone(machine, source.regionId)), 20_000))
       cluster.operators.length = 0
     }
@@ -224,7 +224,7 @@ for (const laterMerges of [0, 2]) {
     const held = new Set([target.regionId])
     cluster.keeps = envelope => held.has(envelope.regionId)
     for (const source of [winner, loser]) {
-      cluster.operators.push(wish(cluster, source, target))
+      cluster.operators.push(mergeOperator(cluster, source, target))
       t.ok(cluster.world.until(() => isFrozen(source), 500), 'frozen')
       cluster.operators.length = 0
     }

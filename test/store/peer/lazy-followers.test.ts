@@ -62,7 +62,7 @@ t.test('of five voters two are lazy, and a learner never is', async t => {
   const stores = streaming({}, 6)
   for (const store of [4, 5, 6]) stores.addLearner(1, store)
   stores.mustAgree(t)
-  stores.wish(stores.change(1, [4, 5], []), () => stores.region().peers.filter(({ role }) => role === 'voter').length === 5)
+  stores.runOperator(stores.change(1, [4, 5], []), () => stores.region().peers.filter(({ role }) => role === 'voter').length === 5)
   stores.world.runFor(1_000)
   stores.puts(600)
   t.same(stores.appends(100).map(count => count === 100), [false, true, true, false, false, true])

@@ -8,17 +8,17 @@ import type { WriteDone } from '../../../src/store/write/write-ledger.js'
 const stale: ServerError = { kind: 'StaleCommand' }
 
 /** What each pending write was told, by name. */
-function watched(): { pending: PendingProposals; told: Record<string, string>; add: (name: string, index: number, at: number) => void
+function watched(): { pending: PendingProposals; reported: Record<string, string>; add: (name: string, index: number, at: number) => void
   apply: (index: number, at: number) => void; giveUp: () => void; timeOut: () => void; ledger: WriteLedger } {
   const ledger = new WriteLedger()
   const pending = new PendingProposals(ledger)
-  const told: Record<string, string> = {}
+  const reported: Record<string, string> = {}
   const run = (answers: (() => void)[]): void => { for (const answer of answers) answer() }
   return {
-    pending, told, ledger,
+    pending, reported, ledger,
     add: (name, index, at) => {
-      const done: WriteDone = result => { told[name] = `${told[name] ?? ''}${result.ok ? 'ok' : result.error.kind}` }
-      const onSettled = (): void => { told[name] = `${told[name] ?? ''} settled ` }
+      const done: WriteDone = result => { reported[name] = `${reported[name] ?? ''}${result.ok ? 'ok' : result.error.kind}` }
+      const onSettled = (): void => { reported[name] = `${reported[name] ?? ''} settled ` }
       const write = { records: new Uint8Array(0), bytes: 10, version: 1, done, options: { onSettled } }
       ledger.begin(write)
       pending.add({ index: logIndex(index), term: term(at), proposedAtMs: index, admin: undefined, writes: [write] })
@@ -40,68 +40,68 @@ function watched(): { pending: PendingProposals; told: Record<string, string>; a
 }
 
 t.test('a write is acknowledged when the entry at its index is of its term', t => {
-  const { told, add, apply } = watched()
+  const { reported, add, apply } = watched()
   add('a', 8, 5)
   apply(8, 5)
-  t.equal(told['a'], ' settled ok')
+  t.equal(reported['a'], ' settled ok')
   t.end()
 })
 
 t.test('another term at its index means that it will never be applied', t => {
-  const { told, add, apply } = watched()
+  const { reported, add, apply } = watched()
   add('a', 8, 5)
   apply(8, 6)
-  t.equal(told['a'], ' settled StaleCommand')
+  t.equal(reported['a'], ' settled StaleCommand')
   t.end()
 })
 
 t.test('deposed and elected again, a leader answers what it proposed in both terms', t => {
-  const { told, add, apply, pending } = watched()
+  const { reported, add, apply, pending } = watched()
   add('old', 10, 5)
   add('new', 8, 7)
   apply(8, 7)
-  t.equal(told['new'], ' settled ok', 'the newer one, though the older index was proposed first')
-  t.equal(told['old'], undefined, 'nobody knows yet')
+  t.equal(reported['new'], ' settled ok', 'the newer one, though the older index was proposed first')
+  t.equal(reported['old'], undefined, 'nobody knows yet')
   apply(9, 7)
   apply(10, 5)
-  t.equal(told['old'], ' settled ok', 'the old entry came back from another log')
+  t.equal(reported['old'], ' settled ok', 'the old entry came back from another log')
   t.ok(pending.isEmpty)
   t.end()
 })
 
 t.test('a proposal whose outcome cannot be learned is undetermined', t => {
-  const { told, add, giveUp, ledger } = watched()
+  const { reported, add, giveUp, ledger } = watched()
   add('a', 8, 5)
   t.equal(ledger.count, 1)
   giveUp()
-  t.equal(told['a'], 'Undetermined settled ')
+  t.equal(reported['a'], 'Undetermined settled ')
   t.equal(ledger.count, 0)
   t.end()
 })
 
 t.test('what is answered undetermined in time is settled when it is applied after all, and not before', t => {
-  const { told, add, apply, timeOut, ledger, pending } = watched()
+  const { reported, add, apply, timeOut, ledger, pending } = watched()
   add('a', 8, 5)
   timeOut()
   timeOut()
-  t.equal(told['a'], 'Undetermined', 'told once')
+  t.equal(reported['a'], 'Undetermined', 'told once')
   t.same([ledger.count, ledger.bytes], [1, 10], 'it may still be applied')
   pending.forget(term(5))
   t.equal(ledger.count, 1, 'the same leader')
   apply(8, 5)
-  t.equal(told['a'], 'Undetermined settled ', 'one answer')
+  t.equal(reported['a'], 'Undetermined settled ', 'one answer')
   t.same([ledger.count, ledger.bytes], [0, 0])
   t.end()
 })
 
 t.test('what is answered undetermined is settled when another term leads', t => {
-  const { told, add, timeOut, ledger, pending } = watched()
+  const { reported, add, timeOut, ledger, pending } = watched()
   add('a', 8, 5)
   add('b', 9, 5)
   timeOut()
   add('c', 10, 5)
   pending.forget(undefined)
-  t.same(told, { a: 'Undetermined settled ', b: 'Undetermined settled ' })
+  t.same(reported, { a: 'Undetermined settled ', b: 'Undetermined settled ' })
   t.equal(ledger.count, 1, 'what was not answered still gets its answer')
   t.notOk(pending.isEmpty)
   t.end()

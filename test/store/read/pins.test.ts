@@ -22,8 +22,8 @@ function viewOf(cluster: StoreCluster, machine: Machine, timeoutMs = 0): RegionV
   return view!
 }
 
-function pinned(view: RegionView, wish: PinRequest = {}): Pin {
-  const pin = view.pin(wish)
+function pinned(view: RegionView, pinRequest: PinRequest = {}): Pin {
+  const pin = view.pin(pinRequest)
   if (!pin.ok) throw new Error(pin.error.kind)
   return pin.value
 }
@@ -55,11 +55,11 @@ function oneLeader(): { readonly cluster: StoreCluster; readonly leader: Machine
 const gone = { message: /was released: StaleCommand/ }
 const region = { regionId: 1, startKey: emptyBytes, endKey: emptyBytes, epoch: { version: 1, confVer: 1 }, peers: [] } as unknown as RegionView['region']
 
-function bare(): { readonly env: FakeEnv; readonly pins: Pins; readonly take: (wish: PinRequest) => Pin } {
+function bare(): { readonly env: FakeEnv; readonly pins: Pins; readonly take: (pinRequest: PinRequest) => Pin } {
   const env = new FakeEnv()
   const pins = new Pins({ env, engine: new MemEngine({ defer: run => { env.defer(run) } }) })
-  return { env, pins, take: wish => {
-    const pin = pins.take(region, logIndex(7), wish)
+  return { env, pins, take: pinRequest => {
+    const pin = pins.take(region, logIndex(7), pinRequest)
     if (!pin.ok) throw new Error(pin.error.kind)
     return pin.value
   } }

@@ -18,23 +18,23 @@ t.test('queues are listed longest first, in grant order, and a wait continues ac
     const lock = { key: utf8(row), lockVersion: ts(1n) } as LockInfo
     waits.add({ regionId: regionId(1), startTs: ts(BigInt(startTs)), lock, untilMs: env.clock.monotonicMs() + forMs, resume: () => {} })
   }
-  const told = (): string[] => waits.queues(10, 2).map(({ key, waiting, waiters }) =>
+  const queueLines = (): string[] => waits.queues(10, 2).map(({ key, waiting, waiters }) =>
     `${fromUtf8(key)} ${waiting}: ${waiters.map(({ txn, waitedMs }) => `${txn} since ${waitedMs}`).join(', ')}`)
   wait(9, 'cold')
   wait(5, 'hot')
   await env.advance(300)
   wait(4, 'hot')
   wait(6, 'hot')
-  t.same(told(), ['hot 3: 4 since 0, 5 since 300', 'cold 1: 9 since 300'])
+  t.same(queueLines(), ['hot 3: 4 since 0, 5 since 300', 'cold 1: 9 since 300'])
   t.equal(waits.queues(1, 2).length, 1)
   await env.advance(1_100)
-  t.same(told(), [], 'all were told to ask again')
+  t.same(queueLines(), [], 'all were told to ask again')
   wait(5, 'hot')
   wait(5, 'cold')
-  t.same(told(), ['hot 1: 5 since 1400', 'cold 1: 5 since 0'])
+  t.same(queueLines(), ['hot 1: 5 since 1400', 'cold 1: 5 since 0'])
   await env.advance(4_000)
   wait(4, 'hot')
-  t.same(told(), ['hot 1: 4 since 0'], 'that is another wait')
+  t.same(queueLines(), ['hot 1: 4 since 0'], 'that is another wait')
   await env.advance(4_000)
 })
 

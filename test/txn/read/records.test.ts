@@ -34,7 +34,7 @@ function viewOf(engine: Engine, pins = new Pins({ env: new FakeEnv(), engine }))
   return { failures, view: {
     indexForReplica: () => logIndex(9),
     reader: engine, region, term: term(1), visibleIndex: logIndex(9), nowMs: 0,
-    pin: wish => pins.take(region, logIndex(9), wish), countRead: () => {}, ended: readTs => pins.endedSince(0, region, readTs),
+    pin: pinRequest => pins.take(region, logIndex(9), pinRequest), countRead: () => {}, ended: readTs => pins.endedSince(0, region, readTs),
     failed: (_, error) => {
       failures.push(error)
       return { kind: 'ServerIsBusy', reason: error.code, backoffMs: 1 }

@@ -162,11 +162,11 @@ t.test('an idle region costs no message of its own', t => {
   const { cluster } = stores
   for (const at of ['b', 'c', 'd', 'e', 'f']) cluster.mustSplit(at)
   cluster.world.runFor(5_000)
-  stores.told.length = 0
+  stores.safeTsUpdates.length = 0
   cluster.world.runFor(10_000)
-  t.ok(stores.told.length > 0)
-  t.same(stores.told.filter(({ changes }) => changes.length > 0), [])
-  t.ok(stores.told.length <= 12 * 2 * cluster.machines.length, `${stores.told.length} messages in 10 s, to two others each`)
+  t.ok(stores.safeTsUpdates.length > 0)
+  t.same(stores.safeTsUpdates.filter(({ changes }) => changes.length > 0), [])
+  t.ok(stores.safeTsUpdates.length <= 12 * 2 * cluster.machines.length, `${stores.safeTsUpdates.length} messages in 10 s, to two others each`)
   t.end()
 })
 
