@@ -78,9 +78,12 @@ export async function takeScreenshots(trial: Trial): Promise<void> {
   const [browser, ground] = [await launch(trial), await playground(trial, '--demo')]
   const viewer = await Viewer.open(browser, ground.dashboard, { viewport: { width: 1_400, height: 1_035 } })
   const devTools = await viewer.page.context().newCDPSession(viewer.page)
-  for (const scene of ['A crash', 'A bad disk']) await viewer.shows('.scene', scene)
+  for (const scene of ['A crash', 'A slow disk']) await viewer.shows('.scene', scene)
   await viewer.shows('.store.warn', 'leads 0')
   await pause(8_000)
+  // The picture ends below the Zones panel.
+  const height = await viewer.page.evaluate<number>('Math.ceil(document.getElementById("zones").getBoundingClientRect().bottom) + 12')
+  await viewer.page.setViewportSize({ width: 1_400, height })
   mkdirSync(pictures, { recursive: true })
   for (const colorScheme of ['light', 'dark'] as const) {
     await viewer.page.emulateMedia({ colorScheme })
