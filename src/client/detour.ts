@@ -122,7 +122,7 @@ class TunnelChannel implements RpcChannel {
   }
 
   send<N extends RpcName>(name: N, request: Requests[N], options: CallOptions, done: (result: CallResult<N>) => void): void {
-    // Without TLS, administration is allowed only over the client's own loopback connection.
+    // Send admin requests directly. Without TLS they are allowed only over the client's own loopback connection.
     if (this.#parts.isNode !== true && listedRole(name) === 'admin') return this.#parts.direct.send(name, request, options, done)
     this.#calls++
     this.#parts.onRequest()

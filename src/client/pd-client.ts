@@ -184,7 +184,7 @@ class RemotePdClient implements PdClient {
     if (answer.count !== count) throw new PdUnavailableError(`Tso: requested ${count} timestamps, got ${answer.count}`)
     let next = composeTs(answer.physicalMs, answer.logical - count + 1)
     if (next <= above) {
-      // A caller would read stale data with these timestamps, and could not detect it.
+      // Reject timestamps that go back: a caller would read stale data with them, and could not detect it.
       this.#env.log('error', 'pd-client.tso-went-back', { before: above, now: next })
       throw new PdUnavailableError(`Tso: went back from ${above} to ${next}`)
     }

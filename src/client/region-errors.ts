@@ -37,7 +37,7 @@ export function reactTo(error: RegionError, route: Route, peer: PeerRef, known: 
     case 'EpochNotMatch': return onEpochNotMatch(error, route, isReplicaRead ? route.leader : peer, known.cache, reason)
     case 'RegionNotFound':
     case 'MismatchPeerId': return onReplicaGone(route, known, reason)
-    // A fresh route may help, whatever the cause.
+    // For an unknown region error, fetch the route again, which may help whatever the cause.
     case 'OtherRegionError':
     case 'KeyNotInRegion':
     case 'IsWitness':

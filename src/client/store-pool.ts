@@ -39,7 +39,9 @@ const refreshMsMin = 200
 
 /** The store list is fetched again after this long, because labels may have changed. */
 const labelsMsMax = 60_000
-/** The same while reads are served from outside the client's location, where a store may have been added. */
+/**
+ * The refresh interval of the store list while reads are served from outside the client's location, where a store may have been added.
+ */
 const farLabelsMsMax = 3_000
 /** How long a store's distance to PD is relied on. */
 const pingMsMax = 5_000
@@ -54,9 +56,9 @@ interface Link {
   nearness: number
   zone: string
   suspectUntilMs: number
-  /** Until then, reads that need the leader's confirmation avoid its replicas. */
+  /** Until this time, reads that need the leader's confirmation avoid this store's replicas. */
   doubtUntilMs: number
-  /** It was found unreachable, and has not responded to a ping since. */
+  /** The store was found unreachable, and has not responded to a ping since. */
   wasLost: boolean
   detour: Detour | undefined
   /** The store's round-trip time to PD, from its last ping. Infinity: it cannot obtain timestamps. */

@@ -30,7 +30,7 @@ export type StorageLocation = { readonly kind: 'directory'; readonly path: strin
  */
 export type ExternalStorageErrorCode = 'denied' | 'invalid' | 'missing' | 'unavailable' | 'failed'
 
-/** It has no credentials in its message, and no cause that could hold some. */
+/** A failure of external storage. Neither its message nor its cause contains credentials. */
 export class ExternalStorageError extends Error {
   override readonly name = 'ExternalStorageError'
   constructor(readonly code: ExternalStorageErrorCode, message: string) { super(message) }

@@ -21,7 +21,10 @@ export interface CoprocessorRequest {
   readonly context: RequestContext
   readonly at: ReadAt
   readonly codec: KeyCodec
-  /** They must lie in the region. Ranges that are out of order or overlap are read as their union, without paging. */
+  /**
+   * The key ranges to read, which must lie in the region. Ranges that are out of order or overlap are read as their union, without
+   * paging.
+   */
   readonly ranges: readonly EngineRange[]
   readonly program: Program
   /** Rows with stored keys, which the plan reads instead of the ranges: a transaction's uncommitted writes. */

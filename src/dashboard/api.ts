@@ -232,7 +232,7 @@ export interface PlaygroundState {
   /** The faults that this playground can inject. */
   readonly faults: readonly Fault[]
   readonly stores: readonly { readonly storeId: number; readonly fault: Fault | null }[]
-  /** Only with `--geo`. */
+  /** The playground's zones; present only with `--geo`. */
   readonly zones?: readonly PlaygroundZone[]
   /** The current `--demo` scene, or empty. */
   readonly scene: string

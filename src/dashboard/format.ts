@@ -91,7 +91,7 @@ export interface NodeRow {
   readonly availableBytes: number
 }
 
-/** In the order of their names; empty for a cluster of plain stores. */
+/** The rows of the nodes, sorted by name; empty for a cluster of plain stores. */
 export function nodeRows(overview: Overview): NodeRow[] {
   const byId = new Map<number, StoreRow>(overview.stores.map(store => [store.storeId, store]))
   return (overview.nodes ?? []).map(({ name, state, storeIds, regions, regionBytes }) => {

@@ -1,4 +1,4 @@
-/** From what an operator types to an engine key. It accepts the spellings that key-label.ts prints. */
+/** Converts a search query to an engine key. It accepts the spellings that key-label.ts prints. */
 import { concatBytes, emptyBytes, fromHex, utf8 } from '../common/bytes.js'
 import { invalid } from '../common/http/api-error.js'
 import { parameter } from '../common/http/input.js'

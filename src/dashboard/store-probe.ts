@@ -61,7 +61,7 @@ export class StoreProbe {
     const sample = await this.#ask('StoreVitals', { slowMax: rowsMax, slowWithinMs })
     const [last, atMs] = [this.#last, this.#clock.monotonicMs()]
     this.rates = undefined
-    // After a gap, the difference would be an average over the gap and not a current rate.
+    // Restart from this sample. After a gap, the difference would be an average over the gap and not a current rate.
     this.#last = sample && { sample, atMs, idleAtMs: atMs }
     if (sample === undefined) return undefined
     this.#slowest = { rows: slowRows(this.store.storeId, sample), atMs }

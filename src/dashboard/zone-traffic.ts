@@ -21,7 +21,7 @@ interface Report {
   readonly atMs: number
   /** The rates by the other zone. Undefined until the store has reported twice. */
   readonly rates: ReadonlyMap<string, Rates> | undefined
-  /** By the other zone, if the store is connected to it: the lowest round-trip time, or Infinity if none is measured yet. */
+  /** For each other zone that the store is connected to: the lowest round-trip time, or Infinity if none is measured yet. */
   readonly rttsMs: ReadonlyMap<string, number>
 }
 

@@ -213,7 +213,7 @@ export type FileDone<T> = (result: Result<T, StorageError>) => void
 export interface StagedFile {
   /** The owner's description. */
   readonly label: Uint8Array
-  /** Of the rows as packed records. */
+  /** The size of the rows as packed records. */
   readonly bytes: number
   readonly checksum: number
   /** The first and the last key of any column family. */

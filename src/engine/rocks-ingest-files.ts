@@ -185,7 +185,7 @@ function fileOf(stem: string, { label, bytes, checksum, smallest, largest, oldes
   }
 }
 
-/** Also syncs the folder, which holds the names of the parts, and the folder's own name. */
+/** Writes a file durably. It also syncs the folder, which holds the names of the parts, and the folder's own name. */
 async function writeDurably(path: string, text: string): Promise<void> {
   for (const target of [path, dirname(path), dirname(dirname(path))]) {
     const file = await open(target, target === path ? 'wx' : 'r')

@@ -5,7 +5,7 @@ import { tsBytes, writeTs } from '../common/ts-codec.js'
 import type { SharedSnapshot } from './api.js'
 import { addon, storageError } from './native.js'
 
-/** In the order of the addon's enumerations. */
+/** The file layouts, in the order of the addon's enumeration. */
 const layouts = ['txn', 'txnV1', 'raw', 'rawV1', 'rawV1Ttl', 'rawV1AsV2'] as const
 const compressions = ['zstd', 'lz4', 'snappy'] as const
 
@@ -47,7 +47,7 @@ export interface BuiltFile {
 export interface BuiltSet {
   /** None of them is empty. */
   readonly files: readonly BuiltFile[]
-  /** Of the transactional keys that exist at `ts` and at `sinceTs` (backup/key-digest.ts). */
+  /** Digests of the transactional keys that exist at `ts` and at `sinceTs` (backup/key-digest.ts). */
   readonly digests: readonly { readonly keys: number; readonly sum: number }[]
 }
 

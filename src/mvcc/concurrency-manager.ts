@@ -61,7 +61,7 @@ export class ConcurrencyManager {
 
   /** Call when the engine has the lock, or when the write can no longer be applied. */
   unlock(lock: MemoryLock): void {
-    // The splice is linear anyway, and comparing references is much cheaper than comparing keys.
+    // Find the lock by reference. The splice is linear anyway, and comparing references is much cheaper than comparing keys.
     const at = this.#locks.indexOf(lock)
     assert(at >= 0, 'the lock is held')
     this.#locks.splice(at, 1)

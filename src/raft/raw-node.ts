@@ -69,11 +69,11 @@ export interface Ready {
 
 /** The work of a Ready with asynchronous writes, without its StorageAppend message. See RawNode.steadyReady. */
 export interface SteadyReady {
-  /** To be sent at once. */
+  /** The messages to send at once. */
   readonly messages: readonly Message[]
-  /** To be synced, in order with the writes of other Readys. */
+  /** The entries to write and sync, in order with the writes of other Readys. */
   readonly entries: readonly Entry[]
-  /** To be delivered when `entries` are durable; empty without entries. */
+  /** The responses to deliver when `entries` are durable; empty without entries. */
   readonly responses: readonly Message[]
   readonly isCommitNew: boolean
   /** Like a StorageApply message. */

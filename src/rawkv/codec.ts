@@ -17,7 +17,7 @@ import type { ExpiringRows } from '../store/api.js'
  */
 export const rawMode = 0x72
 export const keyspaceMax = 0xff_ffff
-/** Not a real keyspace: its prefix is `sharedSpace`. The next number has the prefix that ends that space. */
+/** The pseudo keyspace whose prefix is `sharedSpace`. The next number has the prefix that ends that space. */
 export const sharedKeyspace = 0x1ff_fffe
 /** The mode byte and the keyspace, which precede the user key. */
 export const wirePrefixBytes = 4

@@ -102,7 +102,8 @@ function decodeCasOperand(operand: Uint8Array): CasOperand {
 type Evaluation = ReturnType<ApplyEvaluator['evaluate']>
 
 function compareAndSwap(operand: CasOperand, stored: Uint8Array | undefined, nowMs: number): Evaluation {
-  // Every replica has the same value. If this threw, all of them would stop applying the region's log.
+  // Report a malformed value in the result. Every replica has the same value, so an exception would stop all of them from applying the
+  // log.
   if (stored !== undefined && !isWellFormed(stored)) return { effect: 'keep', bytes: emptyBytes, result: Uint8Array.of(malformedFlag) }
   const previous = stored && liveValue(stored, nowMs)
   const matches = operand.expected === undefined

@@ -61,7 +61,7 @@ export function validateStoreConfig(config: StoreConfig): readonly string[] {
   check(leaseTicks > heartbeatTicks, `leaseTicks (${leaseTicks}) must exceed heartbeatTicks (${heartbeatTicks})`)
   const leaseMsMax = (leaseTicks - 1) * tickMs * driftShare
   check(leaseMs < leaseMsMax, `leaseMs (${leaseMs}) must be below (leaseTicks - 1) * tickMs * ${driftShare} = ${leaseMsMax}`)
-  // With a smaller gap, a region would be split and its parts merged again.
+  // Require a gap between the maximum and the split size. With a smaller one, a region would be split and its parts merged again.
   for (const [max, split] of [['regionMaxBytes', 'regionSplitBytes'], ['regionMaxKeys', 'regionSplitKeys']] as const) {
     check(config[max] >= 1.25 * config[split], `${max} (${config[max]}) must be 1.25 times ${split} (${config[split]}) or more`)
   }

@@ -115,7 +115,7 @@ export function openTxns(ports: TxnPorts): Txns {
 function handlersOf(service: TxnService): RpcHandlers {
   return {
     KvWatch: (request, respond) => {
-      // Any lock holds back the resolved timestamp of its region.
+      // Stop delaying commits while the region is watched, because any lock holds back its resolved timestamp.
       service.commits.delayed.suspend(request.context.regionId, Math.min(request.waitMs, pollWaitMsMax) + nextPollMs)
       service.hub.watch(request, respond)
     },
@@ -222,7 +222,7 @@ class TxnService {
     this.#scheduler = new Scheduler({ env, store, concurrency: this.#concurrency, locks, onReleased })
     const isAwaited = (key: Uint8Array): boolean => waits.has(key) || this.#readWaits.has(key)
     const { delayed } = this.commits = new Commits({ env, store, scheduler: this.#scheduler, isAwaited })
-    // The lock's commit may have arrived while the waiter's command was running.
+    // Start the lock's delayed commit, which may have arrived while the waiter's command was running.
     waits.onWait = ({ regionId, lock }) => { delayed.beforeCommand(regionId, [lock.key]) }
     const wakeAll = (regionId: RegionId): void => { env.defer(() => { waits.wakeAll(regionId) }) }
     this.reads.unwritten = (view, scan) => locks.within(view, scan)
@@ -264,7 +264,7 @@ class TxnService {
       this.#readWaits.run(done => {
         reads.get(request, result => {
           done(result)
-          // The lock's commit may have arrived during the read.
+          // Start the locks' delayed commits, which may have arrived during the read.
           if (result.ok && result.value.errors.length > 0) this.commits.delayed.beforeCommand(request.context.regionId, request.keys)
         })
       }, respond, rpc.arrivedAtMs + waitMs)

@@ -79,7 +79,7 @@ export interface SchedulingStatus {
 export interface SchedulingRequest {
   /** add, remove, pause, resume or limit */
   readonly action: string
-  /** Such as `balance-leader`, `evict-leader-4` or `scatter-range-orders`. pause and resume also accept `all`. */
+  /** The scheduler's name, such as `balance-leader`, `evict-leader-4` or `scatter-range-orders`. pause and resume also accept `all`. */
   readonly scheduler: string
   /** The range of a new scatter-range scheduler, in engine keys. */
   readonly start: Uint8Array

@@ -114,7 +114,7 @@ async function maintenance(name: string, { end, force }: { readonly end?: true; 
     if (before.length > 0) throw infeasible(node, 'is not safe to stop', before, 'Nothing was changed; --force moves its leaders anyway')
     await Promise.all(evictions.map(scheduler => pd.changeScheduling({ action: 'add', scheduler })))
     const leaders = await leadersLeft(pd, node)
-    // Another node may have failed or entered maintenance meanwhile.
+    // Check again, because another node may have failed or entered maintenance meanwhile.
     const after = await lastingObstacles(connection, node, force ? 1 : checksMax.after)
     const obstacles = [...leaders === 0 ? [] : [`it still leads ${leaders} regions`], ...after]
     if (obstacles.length > 0 && !force) throw infeasible(node, 'is not safe to stop', obstacles, 'It stays in maintenance; --end ends that')

@@ -53,7 +53,7 @@ export function register(program: Command): void {
       .option('--timeout <duration>', command.name() === 'watch' ? 'time limit for connecting and for each request' : timeoutHelp,
         durationOption, 10_000)
       .option('--json', 'print one JSON object on stdout')
-      // A watch runs until it is interrupted.
+      // Exempt `kv watch` from the overall time limit, because it runs until it is interrupted.
       .hook('preAction', () => { command.setOptionValue('isTotal', hasTimeout(command) && command.name() !== 'watch') })
   }
 }

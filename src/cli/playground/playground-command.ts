@@ -99,7 +99,7 @@ async function runProcesses(options: PlaygroundOptions, tidb: PlaygroundTidb, tl
     const problem = await settle(pdAddresses, options, tls)
     const geo = network && { network, dashboards: running.pd.map(one => `${tls ? 'https' : 'http'}://${one.statusAddress}/`) }
     await takeControl(control, options, { pd: pdAddresses, stores: faulty(children.stores, watch), geo, tls }, stopping.signal)
-    // With --geo, an added store would be behind no relay, and TiDB is in the zone of its only PD address.
+    // Offer no command to add a store with --geo, because the store would be behind no relay. TiDB is in the zone of its only PD address.
     const addStore = network ? undefined : commandLine(extraStoreArgs(plan, pdAddresses))
     const tidbRow = await tidb.start(network ? pdAddresses.slice(0, 1) : pdAddresses, tls?.tidb)
     announce(options, running, { tidb: tidbRow, startedAtMs, problem, addStore, tls })

@@ -104,7 +104,7 @@ function onZone({ geo }: ControlledCluster, action: 'cut-zone' | 'heal-zone', id
     network.heal()
     return `zone ${zone} is reconnected`
   }
-  // Of three zones, cutting off a second would also cut off the third.
+  // Allow only one cut-off zone. With three zones, cutting off a second would also isolate the third.
   if (cutOff !== undefined) throw new Error(`zone ${cutOff} is cut off already: reconnect it first`)
   network.isolate(zone)
   return `zone ${zone} is cut off`

@@ -5,7 +5,7 @@ import { preferZoneA, threeZones, untilLedFromZoneA } from '../../verify/zones/t
 import { usageError } from '../output.js'
 import type { PlaygroundOptions } from './playground-output.js'
 
-/** Its own folder, because its nodes and placement rules do not fit the data of an ordinary playground. */
+/** `--geo` has its own data folder, because its nodes and placement rules do not fit the data of an ordinary playground. */
 export const geoDataDir = './karst-data/geo'
 
 const memberInA = 'pd-1'

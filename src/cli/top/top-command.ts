@@ -91,7 +91,7 @@ async function refresh(first: Overview, fetchNext: (signal: AbortSignal) => Prom
   try {
     while (!end.signal.aborted) {
       draw()
-      // A PD that hangs fails the request only after its timeout.
+      // Mark the screen as stale on a timer, because a request to a hung PD fails only after its timeout.
       const overdue = setTimeout(() => {
         shown = { ...shown, failure: shown.failure || 'waiting for PD' }
         draw()

@@ -137,7 +137,7 @@ async function request(
   const [deadline, encoded] = [run.deadline(), encodePlan(plan)]
   for (const backoff = reads.calls.backoff(); ;) {
     const settings = reads.reading(deadline)
-    // A busy store runs scans at a low priority, and another attempt would start from the beginning.
+    // Give an attempt more time: a busy store runs scans at a low priority, and another attempt would start from the beginning.
     const attemptMs = Math.max(settings.attemptMs ?? 0, Math.ceil(deadline.timeoutMs / 2))
     const outcome = await reads.calls.router.call('Query', place, (context, { region }) => ({
       context, at: reads.readAt(), keyspace, plan: encoded, rows, skipsCache,

@@ -251,7 +251,7 @@ export class LargeTransaction {
     const idleMsMax = this.#options.idleMs ?? idleMsDefault
     return {
       idleMsMax, idleSinceMs: () => this.#activity.idleSinceMs,
-      // A commit in progress finds out from the stores, or from its next flush.
+      // Closing the client rolls back only an open transaction. A commit in progress finds out from the stores, or from its next flush.
       onClosed: () => { if (this.isOpen) this.#interrupt('rolled back') },
       onLost: () => { if (this.isOpen) this.#interrupt('rolled back', new TxnLostError(startTs, 'its locks had expired')) },
       onForgotten: () => {
@@ -347,7 +347,7 @@ export class LargeTransaction {
       const rollBack = (all: readonly Uint8Array[]): Promise<void> =>
         calls.each('KvBatchRollback', all, (context, keys) => ({ context, startTs, keys }), calls.deadline(flushMs))
       if (commitTs === tsZero) await rollBack([primary])
-      // A flush in progress could write locks into a region that was already resolved.
+      // Wait for a flush in progress, which could write locks into a region that was already resolved.
       await this.#flight
       if (commitTs === tsZero) await rollBack(this.#abandoned)
       await this.#resolve(startTs, commitTs)

@@ -87,7 +87,7 @@ export class PessimisticLocks {
       this.#owner.checkCapacity(taken)
       return taken
     } catch (error) {
-      // This includes the locks whose response was lost.
+      // Release the locks that the call took, including those whose response was lost.
       void this.#background.run(() => this.#giveBackNow(keyLocks.map(lock => lock.key), this.#owner.ttlMs))
       if (!(error instanceof TimeoutError) || met.living === undefined) throw error
       throw new LockTimeoutError(userKey(met.living.key), met.living.lockVersion, wait.deadline.timeoutMs)
@@ -142,7 +142,7 @@ export class PessimisticLocks {
           throw txnErrorOf(error, this.#owner.startTs)
         } else conflicts++
       }
-      // One request needs all its keys free together, which hot keys never are.
+      // Lock the keys one by one, because a single request needs all of them free together, which hot keys never are.
       if (wanted.length > 1 && locks.length > 0 && (hotKeys ??= new HotKeys()).add(locks) !== undefined) conflicts = conflictsMax
       met.living = locks[0]
       const living = met.living && await this.#resolver.clearDead(locks, wait.deadline)

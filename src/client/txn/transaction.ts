@@ -335,7 +335,7 @@ export class Transaction {
 
   async #commitAndLeave(deadline: Deadline): Promise<Ts> {
     try {
-      // A lock that the caller did not await still counts.
+      // Wait for pending lock calls, because a lock that the caller did not await still counts.
       if (this.#locking.size > 0) await this.#within(Promise.all(this.#locking), deadline)
       this.#checkInterrupted()
       const written = this.#buffer.all().filter(entry => entry.op !== undefined)

@@ -87,7 +87,7 @@ export class TxnClient {
     const deadline = deadlineOf(this.#services, options)
     const commitTs = await resolver.end(toTs(startTs), toTxnKey(keyspace, primary), deadline)
     if (commitTs > 0n) return { isCommitted: true, commitTs }
-    // A commit record that GC has deleted cannot be told from one that never existed.
+    // Check the GC safe point, because a commit record that GC has deleted looks like one that never existed.
     const safePoint = await calls.safePoint(deadline)
     if (startTs < safePoint) throw new TooOldError(safePoint)
     return { isCommitted: false }

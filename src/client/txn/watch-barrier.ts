@@ -52,7 +52,10 @@ export class WatchBarrier {
     if (this.#held?.watch === watch) this.#renew()
   }
 
-  /** One request at a time: they must not overtake each other, and many watches that start or end together cost two. */
+  /**
+   * Updates the barrier, one request at a time. Requests must not overtake each other, and many watches that start or end together then
+   * cost only two.
+   */
   readonly #renew = (): void => {
     this.#timer?.cancel()
     this.#isStale = true

@@ -202,7 +202,7 @@ export class WatchFeed {
     const endKey = this.#calls.router.find({ key: stretch.start, isBefore: false })?.region.endKey ?? emptyBytes
     if (endKey.length > 0 && compareBytes(endKey, stretch.end) < 0) {
       const rest = newStretch(endKey, stretch.end, stretch.cursor)
-      // Both parts keep their buffered changes.
+      // Divide the buffered changes between the two stretches.
       rest.found = stretch.found.filter(({ key }) => compareBytes(key, endKey) >= 0)
       stretch.found = stretch.found.filter(({ key }) => compareBytes(key, endKey) < 0)
       stretch.end = endKey

@@ -98,7 +98,7 @@ export class Listener {
     if (heard === undefined) return this.#error ?? (this.#isBehind ? 'behind' : undefined)
     this.#bytes -= heard.bytes
     const { changes, resolvedTs } = heard.batch
-    // The feed may still be delivering what was committed before this watch began.
+    // Filter out changes from before this watch began, which the shared feed may still be delivering.
     const { from } = this
     const hasOlder = resolvedTs < from || (changes.length > 0 && changes[0]!.commitTs <= from)
     this.last = !hasOlder ? heard.batch

@@ -78,7 +78,7 @@ export class WatchFeeds {
     this.#isClosed = true
     for (const end of this.running) end(new ClosedError())
     const { updating } = this.barrier
-    // The client waits briefly for background work before it disconnects from PD.
+    // Run the barrier update as background work, for which the client waits briefly before it disconnects from PD.
     if (updating !== undefined) void this.context.background.run(() => updating)
   }
 }

@@ -32,7 +32,7 @@ export function sizeOf({ steps, outputOffsets }: Plan, memoryBytesMax: number): 
     nodes++
     if (expression.node === 'column' || (isListed && expression.node === 'constant')) return
     vectors++
-    // The compiler refuses a deeper expression.
+    // Stop at the depth limit, because the compiler refuses a deeper expression anyway.
     if (expression.node === 'constant' || depth > expressionDepthMax) return
     const isList = /^In(Int|Real|Decimal|String|Time|Duration)$/.test(expression.signature)
     for (const arg of expression.args) count(arg, depth + 1, isList)

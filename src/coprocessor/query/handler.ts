@@ -26,7 +26,7 @@ export function queryHandler(service: Coprocessor): RpcHandler<'Query'> {
     onAbandoned?.(() => { cancel() })
     cancel = service.run({
       client, context, at, codec, ranges, program: { format: 'query', type: 0, bytes: plan }, givenRows, skipsCache,
-      // The plan decides where a page ends.
+      // Allow paging without a row limit, because the plan decides where a page ends.
       pagingSize: givenRows === undefined ? Infinity : 0, cachedVersion: undefined,
       deadlineAtMs: arrivedAtMs + (context.timeoutMs || defaultTimeoutMs),
     }, result => {

@@ -24,7 +24,7 @@ export function areInRegion(ranges: readonly EngineRange[], { startKey, endKey }
   if (compareBytes(ranges[0]!.start, startKey) < 0) return false
   const { end } = ranges.at(-1)!
   if (endKey.length === 0 || compareBytes(end, endKey) <= 0) return true
-  // A boundary that is not a key of the layout reaches the client rounded up. No key lies in between.
+  // Accept the region's end as the client sees it. A boundary that is not a key of the layout is rounded up, and no key lies in between.
   const rounded = codec.clientBound(endKey)
   return compareBytes(endKey, codec.space.start) > 0 && rounded.length > 0 && compareBytes(end, codec.toEngine(rounded)) <= 0
 }

@@ -23,7 +23,7 @@ export interface SnapshotRead {
   /** The key ranges, as `packRanges` encodes them. */
   readonly ranges: Uint8Array
   readonly descending: boolean
-  /** One byte, which another thread may set to 1. */
+  /** The cancellation flag: one shared byte, which another thread may set to 1. */
   readonly cancelled: Uint8Array
   readonly cached?: CachedRegion | undefined
 }

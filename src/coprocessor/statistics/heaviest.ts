@@ -17,7 +17,7 @@ export class Heaviest {
     if (this.#items.push({ weight, values: values.map(value => this.held.hold(value)) }) >= 2 * this.countMax) this.#trim()
   }
 
-  /** In the order in which they were added, from which TiDB estimates how a column correlates with the row order. */
+  /** The kept items in insertion order, from which TiDB estimates how a column correlates with the row order. */
   items(): readonly Weighted[] {
     this.#trim()
     return this.#items

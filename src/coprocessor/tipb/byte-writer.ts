@@ -37,7 +37,7 @@ export class ByteWriter {
   bytes(text: Bytes): void {
     const at = this.reserve(text.length)
     const { buffer } = this
-    // A call into Node costs about as much as copying this many bytes by hand.
+    // Copy short texts in a loop, because a call into Node costs about as much as copying 24 bytes.
     if (text.length > 24) buffer.write(text, at, 'latin1')
     else for (let index = 0; index < text.length; index++) buffer[at + index] = text.charCodeAt(index)
   }

@@ -81,7 +81,7 @@ export function decodeAggregate(message: MessageReader, zone: TimeZone): Aggrega
   if (isDistinct && ['count', 'sum', 'sumInt', 'avg', 'bitXor'].includes(name)) {
     throw new PlanError(`${name} with DISTINCT is not supported`)
   }
-  // The other aggregates merge partial results in the same way as rows.
+  // Only COUNT and AVG depend on the mode. The other aggregates merge partial results in the same way as rows.
   if ((name === 'count' || name === 'avg') && (mode === AggregateMode.final || mode === AggregateMode.partial2)) {
     throw new PlanError(`${name} over partial results (aggFuncMode ${mode}) is not supported`)
   }

@@ -28,7 +28,7 @@ function isSeparator(code: number, fieldsBefore: number): boolean {
   return isPunctuation(code) || (fieldsBefore === 2 && (code === 0x54 || code === 0x20 || (code >= 9 && code <= 13)))
 }
 
-/** One more than a DATETIME has, which is enough to see that there are too many. */
+/** The most fields that are parsed: one more than a DATETIME has, which is enough to detect too many. */
 const fieldsMax = 7
 
 /**

@@ -120,7 +120,7 @@ export class Forwarder {
     const ping = (): void => { if (!session.destroyed) session.ping(() => {}) }
     const stopPinging = keepAlive({ get bytesRead() { return socket.bytesRead }, ping }, this.#keepAliveMs, () => {
       this.#env.log('info', 'gateway.ping-timeout', { remote: address })
-      // The session alone would wait for its socket to drain.
+      // Destroy the socket as well, because the session alone would wait for it to drain.
       session.destroy()
       socket.destroy()
     })
@@ -129,7 +129,7 @@ export class Forwarder {
       socket.destroy()
     })
     session.once('remoteSettings', () => { dialling.cancel() })
-    // Its streams report the error.
+    // Ignore the session's error, because its streams report it.
     session.on('error', () => {}).once('close', () => {
       dialling.cancel()
       stopPinging()

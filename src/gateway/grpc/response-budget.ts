@@ -84,7 +84,7 @@ export class ResponseAccount {
   movedAtMs = 0
   readonly #bytesWritten: (() => number) | undefined
   #look: Timer | undefined
-  /** Of the unread bytes, those of the oversized response. */
+  /** The part of the unread bytes that belongs to the oversized response. */
   #oversizedBytes = 0
   readonly #budget: ResponseBudget
   readonly #remote: string

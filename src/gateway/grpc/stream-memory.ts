@@ -36,7 +36,7 @@ export class StreamBudgets {
   }
 }
 
-/** One stream's part of them, until the stream closes. That may be long after its call has ended. */
+/** One stream's part of the StreamBudgets, until the stream closes. That may be long after its call has ended. */
 export class StreamMemory implements BudgetedCall, StreamAccount {
   readonly remote: string
   readonly identity: Identity | undefined

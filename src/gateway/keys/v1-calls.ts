@@ -57,7 +57,7 @@ export function bareCommands(commands: UnaryCalls<TikvService>, keys: BareKeys):
     const reason = refusalOf(name, request, keys.api)
     if (reason !== undefined) return { ...inRegionError(reason) }
     if (takesCodec(name)) return regionErrorOnly(await run(request, caller), keys)
-    // The command refuses an empty bound. It must not become a bound of the whole key space first.
+    // Pass an empty bound on untranslated, so that the command refuses it. Translated, it would cover the whole key space.
     if (name === 'UnsafeDestroyRange' && isOpen(request as unknown as kvrpcpb.KeyRange)) return await run(request, caller)
     const encode = isRaw ? keys.raw : keys.txn
     // Open ends are resolved first: afterwards they cannot be told from the end of the key space.

@@ -116,7 +116,10 @@ export class TxnRequest implements Addressee {
     }
   }
 
-  /** It does not wait. If a key is locked, the general path runs the command again with the client's wait. */
+  /**
+   * Builds a pessimistic lock request that does not wait. If a key is locked, the general path runs the command again with the client's
+   * wait.
+   */
   lock(): Requests['KvPessimisticLock'] {
     if (this.#scalars[14]! > 1) giveUp()
     const keys = this.#mutations.map(({ op, key, assertion }) =>

@@ -34,7 +34,7 @@ function storeOut(store: StoreMeta, port: Port): Sent<metapb.Store> {
   }
 }
 
-/** Only the schedulers know whether a store is still being filled. */
+/** Converts stores to kvproto. It queries the schedulers, because only they know whether a store is still being filled. */
 async function storesOut(pd: PdClient, port: Port): Promise<readonly Sent<metapb.Store>[]> {
   const [stores, scheduling] = await Promise.all([pd.getStores(), pd.getScheduling().catch((error: unknown) => {
     ignore(error, 'a leader of an older version has no schedulers, and clients need the addresses')
@@ -79,7 +79,7 @@ export const regionQueries = (pd: PdClient, port: Port): Queries => ({
     for (const range of ranges) {
       if (routes.size >= regionsMax) break
       const taken: RegionRoute[] = []
-      // One more, because the first may also be the last region of the previous range.
+      // Scan one more region than needed, because the first may also be the last region of the previous range.
       for (const route of await scanRegions(pd, range, regionsMax - routes.size + 1)) {
         if (routes.size >= regionsMax) break
         routes.set(route.region.regionId, route)

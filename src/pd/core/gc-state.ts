@@ -64,7 +64,7 @@ export class GcState {
     }
     // An external collector that starts below the current safe point is moved up to it.
     const from = owner === foreignCollector ? laterTs(ts, this.#safePoint) : ts
-    // An external collector may already be raising the safe point to the lowest barrier that it saw.
+    // Refuse a barrier below the lowest one, because an external collector may already be raising the safe point to it.
     const [lowest] = this.isForeign(nowMs) ? this.barriers(nowMs) : []
     const safeTs = laterTs(lowest?.ts ?? tsZero, this.#safePoint)
     if (from < safeTs) return err({ kind: 'BelowSafePoint', safeTs })

@@ -55,7 +55,7 @@ function splitRefusal(keys: readonly Uint8Array[], record: RegionRecord): Server
   const { regionId, startKey, endKey } = region
   let before = startKey
   for (const key of keys) {
-    // The store that splits checks the cluster feature.
+    // Allow TiDB's boundaries here. The store that splits checks the cluster feature.
     const mistake = validateBoundary(key, true)
     if (mistake !== undefined) return invalid(`a split key is not a valid region boundary: ${mistake}`)
     if (!regionContains(region, key)) return { kind: 'KeyNotInRegion', regionId, key, startKey, endKey }

@@ -42,7 +42,7 @@ export function peerViewOf(
   const isLeader = isReporting && peer.peerId === region.leaderId
   const isLost = store === undefined || store.meta.state !== 'up'
     || (!isLeader && (store.liveness === 'down' || downMs >= config.maxStoreDownMs))
-  // The leader reported a moment ago, whatever its store's heartbeat says.
+  // The leader counts as alive if it has just sent a region heartbeat, whatever its store's heartbeat says.
   const isAlive = store !== undefined && store.meta.state !== 'tombstone' && store.liveness === 'up'
   const isHealthy = isLeader || (isAlive && (downMs === 0 || downSeconds === damagedDownSeconds))
   return { peer, isLost, isHealthy, isPending: region.pending.includes(peer.peerId), isLeader: peer.peerId === region.leaderId }

@@ -54,7 +54,7 @@ export class LeaderPreference implements Locality {
     let other = this.#others.get(id)
     if (other === undefined) this.#others.set(id, other = { rtts: [], stability: new Stability(this.#ports.config.stableMs), report: {} })
     if (other.rtts.push(rttMs) > samples.rankingMax) other.rtts.shift()
-    // A restarted member has not measured its distance again yet.
+    // Keep the previous distance while a restarted member has not measured its own again.
     other.report = { majorityRttMs: majorityRttMs > 0 ? majorityRttMs : other.report.majorityRttMs, isUnfit }
     if (isUnfit === true) other.stability.failed(this.#nowMs)
     else other.stability.responded(this.#nowMs)

@@ -123,7 +123,7 @@ export class PlacementKeeper {
   repairKeys(): boolean {
     const state = this.#state
     if (state === this.#sound) return true
-    // The repair must not overwrite a change that it has not seen.
+    // Wait for pending proposals, so that the repair does not overwrite a change that it has not seen.
     if (this.#pending > 0) return false
     const repaired = (key: string): string => keyText(txnBoundaryOf(keyBytes(key)))
     const changes = [...state.rules.values()].flatMap((rule): PlacementChange[] => {

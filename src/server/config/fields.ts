@@ -24,7 +24,7 @@ export interface Field {
   readonly flag?: string
   /** For a list: the flag is given once for each element. */
   readonly isRepeated?: true
-  /** It can change without a restart. `'file'`: only by SIGHUP, and not online. */
+  /** The setting can change without a restart. `'file'`: only by SIGHUP, and not online. */
   readonly isLive?: true | 'file'
   /** A cache may take at most this share of a cgroup's memory limit. A larger value is lowered, with a warning. */
   readonly memoryShareMax?: number

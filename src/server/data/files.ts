@@ -5,7 +5,7 @@ import { ignore } from '../../common/assert.js'
 /** Writes a file atomically and durably: temporary file, fsync, rename, fsync of the folder. */
 export function writeFileDurably(path: string, text: string): void {
   const temporary = `${path}.new`
-  // A leftover may be a link, whose target must not be overwritten.
+  // Remove a leftover temporary file first. It may be a link, whose target must not be overwritten.
   removeFile(temporary)
   const fd = openSync(temporary, 'wx', 0o644)
   try {

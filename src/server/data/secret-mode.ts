@@ -6,6 +6,6 @@ import type { Stats } from 'node:fs'
  */
 export function isPrivateMode({ mode, uid, gid }: Pick<Stats, 'mode' | 'uid' | 'gid'>): boolean {
   if ((mode & 0o077) === 0) return true
-  // A writable file of root's own group is what a loose umask leaves: nobody chose that group.
+  // Refuse a writable file of root's own group: that results from a loose umask, and not from a deliberate choice.
   return uid === 0 && (mode & 0o037) === 0 && (gid !== 0 || (mode & 0o200) === 0)
 }

@@ -54,7 +54,7 @@ export class LineDecoder {
   /** @param chunk  undefined: the input has ended @throws TextFileError */
   push(chunk: Uint8Array | undefined): TextLine[] {
     this.#bytes = Buffer.concat([this.#bytes, chunk ?? Buffer.alloc(0)])
-    // A short first line must not wait: a program may be waiting for its result.
+    // Wait for enough bytes to detect the encoding, unless the first line is already complete: a program may be waiting for its result.
     if (this.#encoding === undefined && this.#bytes.length < 4 && chunk !== undefined && this.#bytes.at(-1) !== 0x0a) return []
     this.#encoding ??= this.#detect()
     const units = this.#takeUnits()

@@ -183,7 +183,7 @@ export class StatusServer {
       return sendJson(response, 429, { error: `too many pipelined requests (limit ${commonPipelinedMax}): read the responses first` })
     }
     this.#admit(url, request, response).catch((error: unknown) => {
-      // A truncated response must not look complete.
+      // Close the connection, so that a truncated response does not look complete.
       if (response.headersSent) response.destroy()
       else sendJson(response, 500, { error: String(error) })
     })

@@ -66,7 +66,9 @@ export interface Protocols {
   readonly tls?: TlsAcceptor | undefined
   readonly grpc: Serve
   readonly http?: Serve | undefined
-  /** Its slots also hold new connections until their protocol is known, so gRPC clients cannot lock stores out. */
+  /**
+   * The WebSocket listener. Its slots also hold new connections until their protocol is known, so gRPC clients cannot lock stores out.
+   */
   readonly webSocket?: { readonly serve: Serve; readonly slots: ConnectionSlots; readonly headMsMax: number }
 }
 

@@ -7,6 +7,6 @@ import { hostOf } from './advertise.js'
 /** A GET to `host:port`, over mutual TLS if there are credentials. */
 export function httpGet(address: string, path: string, tls: TlsCredentials | undefined, options: RequestOptions = {}): ClientRequest {
   if (tls === undefined) return get(`http://${address}${path}`, options)
-  // The shared agent would reuse a connection that was made with another certificate.
+  // Avoid the shared agent, which would reuse a connection that was made with another certificate.
   return getTls(`https://${address}${path}`, { ...options, ...tls.dialOptions(hostOf(address).replace(/^\[|\]$/g, '')), agent: false })
 }

@@ -11,7 +11,7 @@ import { parseRecord, recordFile, recordText, slotPattern } from './record.js'
 import type { NodeRecord, RecordCopy, StoreRecord } from './record.js'
 import { hasStoreData } from './store-folder.js'
 
-/** Not `LOCK`, which belongs to a store that was adopted in place. */
+/** The name of a node's lock file. It differs from `LOCK`, which belongs to a store that was adopted in place. */
 const lockName = 'NODE.lock'
 
 interface DataDir {

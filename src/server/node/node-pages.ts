@@ -13,7 +13,7 @@ export interface StoreSummary {
   readonly number: number
   /** 0 until it has registered. */
   readonly storeId: number
-  /** That of its process, or `draining`, or `removed`. */
+  /** The state of the store's process, or `draining`, or `removed`. */
   readonly state: string
   /** Why it is in that state; '' while it just serves. */
   readonly detail: string

@@ -63,7 +63,7 @@ export interface RecordCopy {
 }
 
 export const noListeners: Listeners = { address: '', status: '', grpc: '', standardGrpc: '' }
-/** Not `store-N`, which would suggest a store's id. */
+/** The name of a store's folder. It avoids `store-N`, which would suggest a store id. */
 export const slotName = (number: number): string => `slot-${number}`
 export const slotPattern = /^slot-\d+$/
 

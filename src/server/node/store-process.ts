@@ -32,7 +32,7 @@ const pageMsMax = 3_000
 /** @param failures  in a row, from 1 */
 export const restartDelayMs = (failures: number): number => Math.min(restartMs.max, restartMs.min * 2 ** (failures - 1))
 
-/** Only the node reports to systemd. */
+/** The environment of a store's process, without systemd's variables, because only the node reports to systemd. */
 function childEnvironment(): NodeJS.ProcessEnv {
   return Object.fromEntries(Object.entries(process.env).filter(([name]) => !/^(NOTIFY_SOCKET|WATCHDOG_USEC|WATCHDOG_PID)$/.test(name)))
 }
@@ -48,7 +48,7 @@ export class StoreProcess {
   /** At most one request for each page is outstanding, however many clients wait for it. */
   readonly #requests = new Map<keyof Pages, { readonly body: Promise<unknown>; readonly settle: (body?: unknown) => void }>()
   state: 'starting' | 'serving' | 'restarting' | 'stopping' | 'stopped' = 'starting'
-  /** From its latest successful start. */
+  /** What the store reported at its latest successful start. */
   serving: ServingStore | undefined
   /** Why it last exited, until it serves again. */
   failure: StoreFailure | undefined

@@ -256,7 +256,7 @@ export class Supervisor implements NodeFace {
         await this.#layout.resize(count)
         this.#log('info', 'node.resized', { stores: count })
       } catch (error) {
-        // The next reload tries again.
+        // Forget the applied count, so that the next reload tries again.
         this.#count = 0
         if (this.state === 'serving') this.#log('error', 'node.not-resized', { stores: count, reason: (error as Error).message })
       }

@@ -64,7 +64,7 @@ export class GcWorker {
     if (safePoint === undefined) env.log('warn', 'pd.gc-waits', { reason: obstacle })
     const gc = node.leadership?.gc
     if (gc === undefined) return
-    // The life time may have grown during the sweep.
+    // Read the target again, because the life time may have grown during the sweep.
     const allowed = gc.target
     if (safePoint !== undefined && allowed !== undefined) {
       await new Promise(resolve => { gc.raise(safePoint < allowed ? safePoint : allowed, false, resolve) })

@@ -21,7 +21,7 @@ const surveyMsMax = 5_000
 
 export interface Surveyed {
   readonly surveys: readonly StoreSurvey[]
-  /** By address, why a store returned no survey. */
+  /** Why each store returned no survey, by address. */
   readonly silent: ReadonlyMap<string, string>
 }
 

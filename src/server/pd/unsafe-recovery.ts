@@ -105,7 +105,7 @@ export class UnsafeRecovery {
       if (store === undefined) throw new RecoveryRefusedError(`there is no store ${id}; there are ${stores.map(one => one.storeId).join()}`)
       const answer = store.address === '' ? undefined
         : await channel(store.address).call('SurveyReplicas', { afterRegionId: 0 }, attemptOf(knockMsMax))
-      // A new store may have been given its address.
+      // Check who responded, because a new store may have been given the lost store's address.
       if (answer?.answered === true && (!answer.result.ok || answer.result.value.storeId === id)) {
         throw new RecoveryRefusedError(`store ${id} responds at ${store.address}: it is not lost`)
       }

@@ -54,7 +54,7 @@ export async function runNode<T extends Runnable>(options: RunOptions<T>): Promi
     const isWanted = error instanceof StartupError
     sayFatal(log, node.name, error)
     manager?.failed(reasonOf(error))
-    // A normal exit would wait for the hung thread.
+    // Use SIGKILL, because a normal exit would wait for the hung thread.
     if (error instanceof HungDiskError) process.kill(process.pid, 'SIGKILL')
     process.exit(isWanted ? 1 : fatalExitCode)
   }

@@ -63,7 +63,7 @@ function bytesOf(path: string): number {
     const stats = lstatSync(path)
     return stats.isFile() ? stats.size : 0
   } catch (error) {
-    // The code that opens the folder reports the problem.
+    // Ignore an unusable folder here. The code that opens it reports the problem.
     if (isCode(error, 'ENOENT') || isCode(error, 'ENOTDIR') || isCode(error, 'EACCES')) return 0
     throw error
   }

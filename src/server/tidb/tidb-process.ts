@@ -67,7 +67,7 @@ export class TidbProcess {
       ...options.tls === undefined ? [] : [`--config=${writeTlsConfig(folder, options.tls)}`], ...options.flags ?? []]
     // Start-up errors and panics bypass TiDB's logger.
     const log = openSync(this.logFile, 'a')
-    // Its own process group keeps Ctrl-C away, so that it is stopped before the stores that it talks to.
+    // A separate process group shields TiDB from Ctrl-C, so that it can be stopped before the stores that it uses.
     const env = { ...process.env, TMPDIR: folder }
     this.#child = spawn(options.program, args, { cwd: folder, env, stdio: ['ignore', log, log], detached: true })
     closeSync(log)

@@ -28,7 +28,7 @@ export class PdMembers {
     if (host.isSpare) return host.join()
     if (memberId === 0) return
     if (this.#random.chance(0.4)) return this.#ask(host, 'to lead', this.pd.transferPdLeader(memberId))
-    // Otherwise the removed member must stop by itself.
+    // Whether the simulator stops the removed member. If not, the member must exit by itself.
     const isStopped = this.#random.chance(0.5)
     this.#ask(host, 'to leave', this.pd.removeMember(memberId).then(() => { if (isStopped && host.memberId === memberId) host.retire() }))
   }

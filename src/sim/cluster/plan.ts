@@ -34,7 +34,7 @@ export interface ClusterPlan {
   readonly fleetingMs: number
   /** Mean ms between the Prober's requests; 0 for none. */
   readonly probeMs: number
-  /** The same for the PdProber. */
+  /** Mean ms between the PdProber's requests; 0 for none. */
   readonly pdProbeMs: number
   /** Mean ms between readers that set a GC barrier; 0 for none. */
   readonly barrierMs: number

@@ -116,7 +116,7 @@ export class Quarantine {
   #dropped(file: EngineDamage): boolean {
     const { engine, env, leaving, peers, pins } = this.#shared
     if (file.cf === Cf.Raft || this.#inside(file).length > 0 || leaving.size > 0) return false
-    // The files of a raft snapshot are in the engine before their replica has its range.
+    // Wait while a Raft snapshot is being installed, because its files are in the engine before its replica has the range.
     if ([...peers.values()].some(peer => peer.isInstalling)) return false
     if (pins.isHeld({ start: file.smallest, end: afterKey(file.largest) })) return false
     try {

@@ -32,7 +32,7 @@ export interface FileUpload {
 /** Files that a majority of a region's replicas has. Call exactly one of its functions. */
 export interface PreparedIngest {
   readonly files: readonly StagedFile[]
-  /** From the smallest to the largest row. */
+  /** The key range from the smallest to the largest row of the files. */
   readonly range: KeyRange
   /** @param onSettled  runs once, when the rows are visible or this leader can no longer apply them; see `WriteOptions` */
   propose(onSettled: () => void, done: Done<unknown>): void

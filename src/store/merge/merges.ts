@@ -232,11 +232,14 @@ export class Merges {
     if (outcome === 'taken') this.#destroy(source)
     else if (outcome === 'open') this.#commit(source, merging, frozen)
     else if (outcome === 'void' || hasSurvivedEverywhere(source, frozen)) this.#rollBack(source, merging, frozen)
-    // Another store may know more about the target, and a new term can prove that the source has survived.
+    // Transfer leadership, because another store may know more about the target, and a new term can prove that the source has survived.
     else if (source.isLeader && this.#nowMs - frozen.sinceMs > storeLimits.mergeFreshMs) this.#ports.handOver.handOverToAny(source)
   }
 
-  /** From the local replica of the target, or of the region that absorbed it. undefined: this store has no trace of either. */
+  /**
+   * The merge's outcome according to the local replica of the target, or of the region that absorbed it. undefined: this store has no
+   * trace of either.
+   */
   #outcomeOf({ regionId, region, self }: Peer, merging: Merging): MergeOutcome | undefined {
     const { shared: { peers }, lifecycle } = this.#ports
     const target = peers.get(merging.target)?.state

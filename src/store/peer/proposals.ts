@@ -38,7 +38,7 @@ interface Pending extends Proposal {
   stage: Stage
   /** `onCommitted` has been called for its writes. */
   isCommitted: boolean
-  /** Its requests already got `Undetermined`. The real outcome only settles them. */
+  /** The entry's requests have already got `Undetermined`. The real outcome only releases their resources. */
   isAnswered: boolean
 }
 

@@ -54,7 +54,7 @@ export class AcceptedSocket implements Connection {
     if (this.#isEnded || this.#admissionState !== 'handshaking') return
     this.#admissionState = this.#admission.admit(this.#address, isPeer ? 'peer' : 'client')
     if (this.#admissionState === 'refused') this.#end(1013, 'too many connections')
-    // An authenticated node is trusted with memory, and must not keep a slot from a client.
+    // Free the large-message slot of an authenticated node, which is trusted with memory and must not keep a slot from a client.
     if (isPeer) this.freeSlot?.()
   }
 

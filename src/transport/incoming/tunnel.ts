@@ -107,7 +107,7 @@ export class Tunnel implements ConnectionHandler {
 
   onMessage(bytes: Uint8Array): void {
     if (this.#state === 'dialling') {
-      // An older target would give the client the rights of this node.
+      // Close the tunnel if the target does not support forwarding: it would give the client the rights of this node.
       if (!acceptsForwarding(bytes)) return this.onClose('it does not accept forwarded connections')
       this.#state = 'open'
       this.#timer.cancel()

@@ -38,7 +38,7 @@ export function loadUws(root: string): SocketLibrary {
       try {
         const { name, version } = JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8')) as { name: string; version: string }
         if ((name === packageName) !== (build === 'official')) continue
-        // The pinned package's own entry point would silently substitute an incomplete JavaScript implementation.
+        // Load the pinned build's binary directly. Its own entry point would silently substitute an incomplete JavaScript implementation.
         const path = build === 'official' ? folder
           : join(folder, `binaries/uws_${process.platform}_${process.arch}_${process.versions.modules}.node`)
         if (!existsSync(path)) throw new Error(`no binary for Node ${process.versions.node} on ${process.platform} ${process.arch}`)

@@ -119,7 +119,7 @@ export class WsListener implements Listener {
       tcp.once('close', () => { share.change(-1) })
     }
     if (!this.#admission.onOpen(origin)) return turnAway('too many connections')
-    // A browser would present its user's certificate for any site's page.
+    // Refuse browsers under TLS, because a browser would present its user's certificate for any site's page.
     if (identityOf(tcp) !== undefined && 'origin' in request.headers) {
       this.#admission.onClose(origin, 'handshaking')
       tcp.end('HTTP/1.1 403 Forbidden\r\nConnection: close\r\n\r\nweb pages cannot use this port', () => tcp.destroy())

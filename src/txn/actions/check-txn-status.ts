@@ -45,7 +45,7 @@ function withLock(request: CheckTxnStatusRequest, view: KeyView, lock: Lock, cha
   if (isPessimistic && lock.isLockedWithConflict) {
     const record = view.commitRecord()
     if (record.kind !== 'none') {
-      changes.unlock(view, lock.startTs, tsZero) // a late duplicate request took it after the transaction ended
+      changes.unlock(view, lock.startTs, tsZero) // A late duplicate request took the lock after the transaction ended.
       return record.kind === 'committed' ? ended('NoAction', record.commitTs) : ended('NoAction')
     }
   }

@@ -15,7 +15,7 @@ export async function playCase(cluster: CaseCluster, name: CaseName): Promise<vo
   const driver = new CaseDriver(cluster)
   await driver.until(`${storeCount} voters`, async () =>
     (await driver.regions())[0]!.peers.filter(peer => peer.role === 'voter').length === storeCount)
-  // Otherwise PD would restore the replicas that a case removes.
+  // Pause scheduling, or PD would restore the replicas that a case removes.
   await driver.insist('a pause of scheduling', () => cluster.client.pd.changeScheduling({ action: 'pause', scheduler: 'all' }))
   await besideRegister(cluster, () => scripts[name]?.(driver) ?? playRounds(driver, name))
   await driver.converged()

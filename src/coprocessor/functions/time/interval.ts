@@ -40,7 +40,10 @@ export const units: ReadonlyMap<string, Unit> = new Map([...fieldNames, ...compo
   return [name, { steps, hasClock: steps.some(({ micros }) => micros > 0n && micros < microsPerDay) }]
 }))
 
-/** It has months, or days and microseconds, but never both. A number that is too large to be exact overflows every date. */
+/**
+ * A parsed interval. It has months, or days and microseconds, but never both. A number that is too large to be exact overflows every
+ * date.
+ */
 export interface Interval {
   readonly months: number
   readonly days: number

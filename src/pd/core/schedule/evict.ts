@@ -29,7 +29,7 @@ function evict(round: Round, decisions: Decisions, region: RegionRecord, reason:
   if (!givesWay && !decisions.accepts(regionId, 0, busyRefusal(round, region))) return
   const from = round.leaderOf(region)
   const isSibling = ({ view: { node } }: StoreSums): boolean => node !== undefined && node === from?.view.node
-  // A node's stores stop together, and the others may not have reported it yet.
+  // Treat the other stores of a stopping node as stopping too, although they may not have reported it yet.
   const isStopping = from !== undefined && round.cluster.conditions.stopping.includes(from.storeId)
   const able = round.followersOf(region).filter(to => decisions.accepts(regionId, to.storeId,
     isStopping && isSibling(to) ? `store ${to.storeId} is on the node that is stopping` : transfereeRefusal(round, region, to)))

@@ -7,7 +7,7 @@ import type { Round } from './round.js'
 /** Why a scheduler's operator should be cancelled. Checked every round: a region has one operator slot, which a repair may need. */
 export function withdrawalReason(round: Round, { operator, steps, at, by = '' }: PendingOperator): string | undefined {
   const { tree, config, conditions, settings, isLed } = round.cluster
-  // The source may already be frozen or gone. RegionMerger cancels merges.
+  // Never withdraw a merge here, because its source may already be frozen or gone. RegionMerger cancels merges.
   if (operator.kind === 'mergeRegion') return undefined
   const region = tree.byId(operator.regionId)
   if (region === undefined || !isLed(region)) return 'the region has no leader, or no longer exists'

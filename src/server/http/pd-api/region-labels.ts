@@ -78,7 +78,7 @@ async function change(call: Call, sets: readonly LabelRule[], deletes: readonly 
   if (count > Math.max(labelLimits.rulesMax, rules.size)) {
     throw invalid(`there would be ${count} region label rules, and the limit is ${labelLimits.rulesMax}: delete some`)
   }
-  // A rename sets one rule and deletes another. If it fails halfway, both exist.
+  // Set rules before deleting others, so that a rename that fails halfway leaves both rules.
   const ops = [
     ...[...added.values()].map(rule => putOp({ key: labelRuleKey(rule.id), value: utf8(JSON.stringify(rule)) })),
     ...[...removed].map(id => deleteOp({ key: labelRuleKey(id) })),

@@ -52,7 +52,7 @@ export const groups: Handler = call => bundles(call).map(groupJson)
 export const group: Handler = call => groupJson(knownBundle(call))
 
 async function apply(call: Call, changes: readonly object[]): Promise<string> {
-  // A bundle replaces its whole group, and its sender has not seen the rules of other key views.
+  // Keep the rules of other key views. A bundle replaces its whole group, and its sender has not seen them.
   const replaced = new Set(changes.flatMap(one => 'rules' in one && 'group_id' in one ? [one.group_id] : []))
   const kept = allRules(call).filter(rule => replaced.has(rule.group) && !call.shows(rule)).map(ruleJson)
   const rules = JSON.stringify([...changes.map(one => withEngineKeys(call, one)), ...kept])
