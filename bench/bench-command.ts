@@ -4,8 +4,10 @@ import { geoClients, geoRows } from './geo/rows.js'
 import { BenchError } from './harness/figures.js'
 import { parse, type BenchOptions } from './harness/options.js'
 import type { RunContext } from './harness/run-context.js'
+import { missingForTikv } from './harness/tools.js'
 import { scaleOutParts } from './scale-out/rows.js'
 import { targets } from './targets/rows.js'
+import { findTikvRow, tikvRows } from './tikv/rows.js'
 import { families, findWorkload, isOf, workloads, type Workload } from './workloads/workloads.js'
 
 interface Special {
@@ -73,6 +75,8 @@ const specials: readonly Special[] = [
     run: async (...of) => await (await import('./coprocessor/scale.js')).runScale(...of) },
   { name: 'readers', about: 'leader, replica and stale reads; writes with 1,000 watchers',
     run: async (...of) => await (await import('./scenarios/readers.js')).runReaders(...of) },
+  { name: 'soak', about: 'TPC-C through TiDB on three nodes with TLS for --minutes; fails unless memory, open files and p99 stay level',
+    run: async (...of) => await (await import('./soak/run.js')).runSoak(...of) },
 ]
 
 const wordList = (): string => [...workloads, ...specials].map(({ name, about }) => `  ${name.padEnd(12)} ${about}`).join('\n')
@@ -92,6 +96,12 @@ scale-out [PART...] compares three nodes of one store with three nodes of four. 
 time. --records and --in-flight are for each store. It exits with 1 if a row is invalid or misses its ratio, or if an operation fails.
 ${scaleOutParts.map(({ name, about }) => `  ${name.padEnd(13)} ${about}`).join('\n')}
 
+--vs tikv --tikv-dir FOLDER [ROW...] runs karst and TiKV in turn, with 16 regions and 50,000 keys. It exits with 1 if an operation fails.
+A row is put, get, any optimistic transaction workload, or one of the SQL rows. The default is:
+${tikvRows.map(({ name, about }) => `  ${name.padEnd(13)} ${about}`).join('\n')}
+
+chart FILE --svg OUT draws the --json file of an earlier run with --vs tikv.
+
 Without --pd, the command starts PD and three stores on loopback, and deletes their data at the end.
 Both karst and etcd sync each put on a majority before they acknowledge it.
 
@@ -100,6 +110,7 @@ Examples:
   karst bench ycsb-a ycsb-b --in-flight 64      YCSB workloads A and B
   karst bench put --rate 5000 --seconds 30      open loop: latency includes queueing time
   karst bench put get --vs etcd --rounds 5      compare with a three-member etcd cluster (Debian: etcd-server)
+  karst bench --vs tikv --tikv-dir ../tikv/bin  compare with TiKV through client-go and TiDB
   karst bench put get --vs ../before --rounds 15  compare with another checkout, with 95% confidence intervals
   karst bench put get --vs ws --rounds 15       compare uWebSockets.js with the ws package
   karst bench put --vs tls --client typescript  compare mutual TLS with plaintext ws and the default transport
@@ -115,7 +126,7 @@ Examples:
 /** `karst bench` */
 export function register(program: Command): void {
   program.command('bench')
-    .description('measure throughput, latency and CPU per operation, optionally against etcd')
+    .description('measure throughput, latency and CPU per operation, optionally against TiKV or etcd')
     .argument('[workload...]', 'workloads to run (listed below)', [])
     .option('--in-flight <list>', 'numbers of concurrent requests, comma-separated', parse.inFlight, [1, 64, 256])
     .option('--rate <n>', 'open loop: operations per second, sent without waiting for responses', parse.rate, 0)
@@ -141,8 +152,13 @@ export function register(program: Command): void {
     .option('--set <key=value>', 'store setting for the workloads\' temporary cluster; repeatable',
       (text, before: string[] = []) => [...before, text])
     .option('--dir <folder>', 'data folder of the temporary clusters; put it on the disk to measure', 'karst-data/bench')
-    .option('--vs <system>', 'compare with: etcd, postgres (coprocessor), ws (the ws package), tls (mutual TLS and ws), keep (no MVCC garbage collection), '
-      + 'one (one region), untimed (no latency histograms), or the folder of another checkout', parse.vs)
+    .option('--warehouses <n>', 'tpcc, soak: the size of TPC-C', parse.warehouses, 2)
+    .option('--minutes <n>', 'soak: its duration', parse.minutes, 60)
+    .option('--tikv-dir <folder>', 'for --vs tikv: the folder that holds pd-server and tikv-server')
+    .option('--svg <file>', 'for --vs tikv and chart: draw the ratios to this file')
+    .option('--scale-out <file>', 'for --svg: also draw the curve in this --json file of scale-out')
+    .option('--vs <system>', 'compare with: tikv, etcd, postgres (coprocessor), ws (the ws package), tls (mutual TLS and ws), '
+      + 'keep (no MVCC garbage collection), one (one region), untimed (no latency histograms), or the folder of another checkout', parse.vs)
     .option('--with-tls', 'targets: also run the client-go rows with mutual TLS')
     .option('--with-node <path>', 'targets: also run the client-go rows with the servers on this Node.js binary', parse.node)
     .option('--json <file>', 'write all runs, the medians and a description of the machine to a file')
@@ -152,7 +168,9 @@ export function register(program: Command): void {
 }
 
 async function main(names: readonly string[], options: BenchOptions, command: Command): Promise<void> {
-  const special = names[0] === 'targets' ? targetsOf(names.slice(1), options, command)
+  const special = options.vs === 'tikv' || options.tikvDir !== undefined ? tikvOf(names, options, command)
+    : names[0] === 'chart' ? chartOf(names.slice(1), options, command)
+    : names[0] === 'targets' ? targetsOf(names.slice(1), options, command)
     : names[0] === 'scale-out' ? scaleOutOf(names.slice(1), options, command)
     : names[0] === 'geo' ? geoOf(names.slice(1), options, command) : specialOf(names, options, command)
   const chosen = special ? [] : workloadsOf(names, command)
@@ -162,6 +180,10 @@ async function main(names: readonly string[], options: BenchOptions, command: Co
   if ((options.withTls === true || options.withNode !== undefined) && special?.name !== 'targets') {
     command.error('error: --with-tls and --with-node need the workload targets', usage)
   }
+  if (options.svg !== undefined && special?.name !== 'tikv' && special?.name !== 'chart') {
+    command.error('error: --svg needs --vs tikv, or the workload chart', usage)
+  }
+  if (options.scaleOut !== undefined && options.svg === undefined) command.error('error: --scale-out needs --svg', usage)
   const stop = new AbortController()
   const onSignal = (): void => {
     if (stop.signal.aborted) process.exit(interrupted)
@@ -192,6 +214,23 @@ function specialOf(names: readonly string[], options: BenchOptions, command: Com
   if (special && names.length > 1) command.error(`error: ${special.name} cannot be combined with other workloads`, usage)
   if (special && options.pd) command.error(`error: ${special.name} starts its own cluster; remove --pd`, usage)
   return special
+}
+
+function tikvOf(names: readonly string[], { vs, tikvDir, pd, client, rate }: BenchOptions, command: Command): Omit<Special, 'about'> {
+  if (vs !== 'tikv' || tikvDir === undefined) command.error('error: --vs tikv and --tikv-dir need each other', usage)
+  const rows = names.length === 0 ? tikvRows : [...new Set(names)].map(name => findTikvRow(name)
+    ?? command.error(`error: --vs tikv has no row ${name}; choose from ${tikvRows.map(row => row.name).join(' ')}`, usage))
+  if (pd !== undefined) command.error('error: --vs tikv starts both clusters; remove --pd', usage)
+  if (client.some(name => name !== 'Go')) command.error('error: --vs tikv uses client-go; remove --client', usage)
+  if (rate > 0) command.error('error: --vs tikv runs closed loops; remove --rate', usage)
+  const missing = missingForTikv(tikvDir)
+  if (missing.length > 0) command.error(`error: ${tikvDir} has no executable ${missing.join(' or ')}; check --tikv-dir`, usage)
+  return { name: 'tikv', run: async (...of) => await (await import('./tikv/run.js')).runBesideTikv(rows, ...of) }
+}
+
+function chartOf([file, ...more]: readonly string[], { svg, scaleOut }: BenchOptions, command: Command): Omit<Special, 'about'> {
+  if (file === undefined || more.length > 0 || svg === undefined) command.error('error: chart needs one --json file of --vs tikv, and --svg', usage)
+  return { name: 'chart', run: async () => { (await import('./tikv/chart-files.js')).redraw(file, scaleOut, svg) } }
 }
 
 function targetsOf(names: readonly string[], options: BenchOptions, command: Command): Omit<Special, 'about'> {

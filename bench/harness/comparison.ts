@@ -83,7 +83,7 @@ export class Comparison {
     if (round === 0) return
     this.measurements.push({
       ...figures, system: system.name, client: driver.client, sharing: driver.sharing, work: cell.work.name, inFlight: cell.inFlight,
-      rate: cell.rate, round, serverCpuUs,
+      rate: cell.rate, round, serverCpuUs, ...system.serverMib && { serverMib: system.serverMib() },
     })
   }
 }

@@ -32,6 +32,16 @@ export interface BenchOptions {
   /** `key=value` for the stores of the own cluster. */
   readonly set?: readonly string[]
   readonly dir: string
+  /** The folder of `pd-server` and `tikv-server`. */
+  readonly tikvDir?: string
+  /** Of TPC-C. */
+  readonly warehouses: number
+  /** The duration of the soak. */
+  readonly minutes: number
+  /** The file for the charts. */
+  readonly svg?: string
+  /** The `--json` file of a scale-out run, for the charts. */
+  readonly scaleOut?: string
   /** `etcd`, `ws`, or the folder of another checkout. */
   readonly vs?: string
   /** For the client-go rows of `targets`: also run a cluster with mutual TLS. */
@@ -89,6 +99,8 @@ export const parse = {
   rate: positive(10_000_000),
   seconds: positive(3_600),
   warmUp: (text: string): number => text === '0' ? 0 : positive(600)(text),
+  minutes: positive(7 * 24 * 60),
+  warehouses: whole(1, 10_000),
   rounds: whole(1, 1_000),
   records: whole(1, optionLimits.recordsMax),
   valueBytes: bytes(stampBytes, Math.min(optionLimits.valueBytesMax, limits.entryBytesMax)),
@@ -105,10 +117,11 @@ export const parse = {
     return value
   },
   vs: (text: string): string => {
-    if (['etcd', 'postgres', 'ws', 'tls', 'keep', 'one', 'untimed'].includes(text)) return text
+    if (['etcd', 'tikv', 'postgres', 'ws', 'tls', 'keep', 'one', 'untimed'].includes(text)) return text
     const folder = resolve(text)
     if (existsSync(programOf(folder)) && existsSync(join(folder, 'dist/src/cli/main.js'))) return folder
-    throw new InvalidArgumentError('Expected etcd, postgres, ws, tls, keep, one, untimed, or the folder of another checkout, built with npm run bootstrap')
+    throw new InvalidArgumentError('Expected tikv, etcd, postgres, ws, tls, keep, one, untimed, or the folder of another checkout, '
+      + 'built with npm run bootstrap')
   },
   node: (text: string): string => {
     const path = resolve(text)

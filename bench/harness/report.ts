@@ -13,6 +13,8 @@ export interface Measurement extends LoadFigures {
   readonly round: number
   /** Processor time of all servers of the system, microseconds an operation; NaN when they run elsewhere. */
   readonly serverCpuUs: number
+  /** Their resident memory after the run, if the system reports it. */
+  readonly serverMib?: number
 }
 
 type FigureName = 'perSecond' | 'p50' | 'p99' | 'p999' | 'serverCpuUs' | 'clientCpuUs'

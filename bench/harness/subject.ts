@@ -37,6 +37,8 @@ export interface System {
   readonly drivers: readonly Driver[]
   /** Empty: they run elsewhere. */
   serverPids(): readonly number[]
+  /** The servers' resident memory, which is recorded after each run. */
+  serverMib?(): number
   /** Writes all records once. */
   preload(settings: RunSettings, onProgress: (done: number) => void): Promise<void>
   /** Before a cell is run, and not counted: what it needs beyond that. */

@@ -9,20 +9,14 @@ import { run } from './native-load.js'
 const prepareSecondsMax = 600
 const graceSeconds = 60
 
-/** sysbench on one TiDB server, over karst or over unistore. A workload's name is that of a sysbench script. */
+/** sysbench on one TiDB server, over karst or over unistore. */
 export class TidbSystem implements System {
-  readonly drivers: readonly Driver[] = [{
-    client: 'sysbench', sharing: 'separate', skips: () => undefined,
-    run: async ({ work, inFlight }, settings) => {
-      // It takes whole seconds only.
-      const seconds = Math.ceil(settings.seconds)
-      const args = [work.name, `--time=${seconds}`, `--threads=${inFlight}`, `--rand-seed=${settings.seed}`, '--percentile=99', 'run']
-      return readSysbench(await this.#sysbench(args, settings, seconds + graceSeconds))
-    },
-  }]
+  readonly drivers: readonly Driver[]
 
   private constructor(readonly name: string, readonly tidb: TidbProcess, readonly folder: { remove(): void },
-    readonly cluster: KarstCluster | undefined) {}
+    readonly cluster: KarstCluster | undefined) {
+    this.drivers = [sysbenchDriver(tidb.port)]
+  }
 
   static async start(options: KarstOptions, name: 'karst' | 'unistore'): Promise<TidbSystem> {
     const program = await tidbProgram()
@@ -37,8 +31,7 @@ export class TidbSystem implements System {
 
   async preload(settings: RunSettings): Promise<void> {
     await this.tidb.ready()
-    // TiDB's AUTO_INCREMENT leaves gaps, where a select would find no row.
-    await this.#sysbench(['oltp_read_write', '--auto_inc=off', 'prepare'], settings, prepareSecondsMax)
+    await loadSysbench(this.tidb.port, settings)
   }
 
   /** sysbench exits at the first error that is not a conflict. */
@@ -49,11 +42,28 @@ export class TidbSystem implements System {
     await this.cluster?.stop()
     this.folder.remove()
   }
+}
 
-  #sysbench(args: readonly string[], { records, signal }: RunSettings, secondsMax: number): Promise<string> {
-    return run('sysbench', ['--mysql-host=127.0.0.1', `--mysql-port=${this.tidb.port}`, '--mysql-user=root', '--mysql-db=test',
-      `--table-size=${records}`, '--rand-type=uniform', ...args], secondsMax, signal)
-  }
+/** A workload's name is that of a sysbench script. */
+export const sysbenchDriver = (port: number): Driver => ({
+  client: 'sysbench', sharing: 'separate', skips: () => undefined,
+  run: async ({ work, inFlight }, settings) => {
+    // It takes whole seconds only.
+    const seconds = Math.ceil(settings.seconds)
+    const args = [work.name, `--time=${seconds}`, `--threads=${inFlight}`, `--rand-seed=${settings.seed}`, '--percentile=99', 'run']
+    return readSysbench(await sysbench(port, args, settings, seconds + graceSeconds))
+  },
+})
+
+/** Creates and fills the table `test.sbtest1`. */
+export async function loadSysbench(port: number, settings: RunSettings): Promise<void> {
+  // TiDB's AUTO_INCREMENT leaves gaps, where a select would find no row.
+  await sysbench(port, ['oltp_read_write', '--auto_inc=off', 'prepare'], settings, prepareSecondsMax)
+}
+
+function sysbench(port: number, args: readonly string[], { records, signal }: RunSettings, secondsMax: number): Promise<string> {
+  return run('sysbench', ['--mysql-host=127.0.0.1', `--mysql-port=${port}`, '--mysql-user=root', '--mysql-db=test',
+    `--table-size=${records}`, '--rand-type=uniform', ...args], secondsMax, signal)
 }
 
 /** sysbench reports one percentile, and not its own CPU time. */

@@ -1,4 +1,4 @@
-import { findWorkload, uniformTxn, type Workload } from '../workloads/workloads.js'
+import { findWorkload, sqlWorkload, uniformTxn, type Workload } from '../workloads/workloads.js'
 
 /** Rows of one set-up share their clusters. */
 export type SetUp = 'client-go' | 'many-regions' | 'transactions' | 'tidb' | 'one-region'
@@ -25,10 +25,6 @@ export const variantRatioMin = 0.85
 
 const named = (name: string): Workload => findWorkload(name)!
 
-const sysbench = (name: string): Workload => ({
-  name, about: name, mix: undefined, make: () => { throw new Error('sysbench generates its own operations') },
-})
-
 const go = { setUp: 'client-go', inFlight: 64, peer: 'before' } as const
 const etcd = { setUp: 'transactions', inFlight: 64, peer: 'etcd' } as const
 const tidb = { setUp: 'tidb', inFlight: 16, peer: 'unistore' } as const
@@ -43,9 +39,9 @@ export const targets: readonly Target[] = [
     setUp: 'many-regions' },
   { ...etcd, name: 'txn-10', about: 'TypeScript client: txn-10, against etcd', work: named('txn-10'), required: 1.6 },
   { ...etcd, name: 'txn-read', about: 'TypeScript client: txn-read, against etcd', work: named('txn-read'), required: 2.5 },
-  { ...tidb, name: 'point-select', about: 'TiDB: sysbench oltp_point_select, against unistore', work: sysbench('oltp_point_select'),
+  { ...tidb, name: 'point-select', about: 'TiDB: sysbench oltp_point_select, against unistore', work: sqlWorkload('oltp_point_select'),
     required: 0.45 },
-  { ...tidb, name: 'write-only', about: 'TiDB: sysbench oltp_write_only, against unistore', work: sysbench('oltp_write_only'),
+  { ...tidb, name: 'write-only', about: 'TiDB: sysbench oltp_write_only, against unistore', work: sqlWorkload('oltp_write_only'),
     required: 0.4 },
   { ...guard, name: 'guard-put', about: 'native client, one region: server CPU per put, against --vs (9 rounds)', work: named('put') },
   { ...guard, name: 'guard-get', about: 'the same for gets', work: named('get') },

@@ -132,6 +132,11 @@ export const uniformTxn = (count: number): Workload => ({
   },
 })
 
+/** A workload of sysbench or go-tpc. Only its name is used. */
+export const sqlWorkload = (name: string): Workload => ({
+  name, about: name, mix: undefined, make: () => { throw new Error(`${name} generates its own operations`) },
+})
+
 const txnWorkloads: readonly Workload[] = [
   { name: 'txn-2', about: 'transactions that read and write 2 adjacent keys', ...txns('update', neighbours(2)) },
   { name: 'txn-10', about: 'transactions that read and write 10 keys in 3 regions', ...txns('update', spread(10)) },

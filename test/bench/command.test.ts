@@ -36,6 +36,15 @@ t.test('invalid usage is reported before anything starts', async t => {
     [/failover cannot be combined with other workloads/, 'failover', 'put'],
     [/unknown row put; choose from fresh-read/, 'geo', 'put'],
     [/starts its own cluster; remove --pd/, 'startup', '--pd', '127.0.0.1:1'],
+    [/--vs tikv and --tikv-dir need each other/, 'put', '--vs', 'tikv'],
+    [/--vs tikv and --tikv-dir need each other/, 'put', '--tikv-dir', 'bin'],
+    [/bin has no executable pd-server or tikv-server/, 'put', '--vs', 'tikv', '--tikv-dir', 'bin'],
+    [/--svg needs --vs tikv/, 'put', '--svg', 'a.svg'],
+    [/--scale-out needs --svg/, 'put', '--scale-out', 'a.json'],
+    [/chart needs one --json file/, 'chart', '--svg', 'a.svg'],
+    [/--vs tikv has no row scan; choose from put get/, 'scan', '--vs', 'tikv', '--tikv-dir', 'bin'],
+    [/--vs tikv has no row failover/, 'failover', '--vs', 'tikv', '--tikv-dir', 'bin'],
+    [/--vs tikv uses client-go/, 'put', '--vs', 'tikv', '--tikv-dir', 'bin', '--client', 'native'],
     [/unknown option/, 'put', '--fast'],
   ]
   for (const [pattern, ...args] of wrong) {

@@ -1,0 +1,104 @@
+import type { ChildProcess } from 'node:child_process'
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { freePorts } from '../../src/verify/free-ports.js'
+import { BenchError } from '../harness/figures.js'
+import { pause, startProcess, stopProcess, temporaryFolder } from '../harness/processes.js'
+
+export const storeCount = 3
+const startMsMax = 120_000
+const logLinesShown = 15
+
+/**
+ * TiKV's defaults assume a machine of its own, so its caches, open files and reserved space are lowered. Load-based splitting is off,
+ * as on the karst side, so both systems keep the same regions. The capacity is fixed, because PD adds no replica to a disk that is 80% full.
+ * Durability has its default: a majority syncs each write.
+ */
+const storeConfig = `[storage]
+reserve-space = "0"
+reserve-raft-space = "0"
+[storage.block-cache]
+capacity = "1GB"
+[raftstore]
+capacity = "64GiB"
+[rocksdb]
+max-open-files = 4096
+[raftdb]
+max-open-files = 4096
+[split]
+qps-threshold = 100000000
+byte-threshold = 1000000000000
+region-cpu-overload-threshold-ratio = 0.0
+`
+
+/** One `pd-server` and three `tikv-server` processes on loopback, with API V1. */
+export class TikvCluster {
+  readonly #nodes: { readonly name: string; readonly child: ChildProcess }[] = []
+  readonly #data: { remove(): void }
+
+  private constructor(readonly programs: string, readonly folder: string, readonly pd: readonly [string]) {
+    mkdirSync(folder, { recursive: true })
+    this.#data = temporaryFolder(folder)
+  }
+
+  /** Resolves when all stores are up. @param programs  the folder of the two programs */
+  static async start(programs: string, folder: string, signal: AbortSignal): Promise<TikvCluster> {
+    const [client, peer, ...addresses] = (await freePorts(2 + 2 * storeCount)).map(port => `127.0.0.1:${port}`)
+    const cluster = new TikvCluster(programs, folder, [client!])
+    try {
+      cluster.#launch('pd-server', 'pd', ['--name=pd', `--client-urls=http://${client}`, `--peer-urls=http://${peer}`])
+      await cluster.#waitFor('PD has no leader', 'members', body => (body as { leader?: unknown }).leader !== undefined, signal)
+      const config = join(folder, 'tikv.toml')
+      writeFileSync(config, storeConfig)
+      for (let at = 0; at < storeCount; at++) {
+        const flags = [`--addr=${addresses[2 * at]}`, `--status-addr=${addresses[2 * at + 1]}`, `--pd-endpoints=${client}`, `--config=${config}`]
+        cluster.#launch('tikv-server', `tikv-${at}`, flags)
+      }
+      const areUp = (body: unknown): boolean => (body as { stores?: { store: { state_name: string } }[] }).stores
+        ?.filter(({ store }) => store.state_name === 'Up').length === storeCount
+      await cluster.#waitFor(`PD does not list ${storeCount} stores as up`, 'stores', areUp, signal)
+    } catch (error) {
+      await cluster.stop()
+      throw error
+    }
+    return cluster
+  }
+
+  get pids(): readonly number[] { return this.#nodes.flatMap(({ child }) => hasExited(child) ? [] : child.pid ?? []) }
+
+  /** Kills the processes, because their data is deleted anyway. */
+  async stop(): Promise<void> {
+    await Promise.all(this.#nodes.map(({ child }) => stopProcess(child, 'SIGKILL')))
+    this.#data.remove()
+  }
+
+  #launch(program: string, name: string, flags: readonly string[]): void {
+    const args = [...flags, `--data-dir=${join(this.folder, name)}`]
+    this.#nodes.push({ name, child: startProcess(join(this.programs, program), args, join(this.folder, `${name}.log`)) })
+  }
+
+  /** Polls a path of PD's HTTP API. @throws BenchError if a process exits first, or after two minutes */
+  async #waitFor(failure: string, path: string, isReady: (body: unknown) => boolean, signal: AbortSignal): Promise<void> {
+    for (const untilMs = performance.now() + startMsMax; performance.now() < untilMs; await pause(200)) {
+      signal.throwIfAborted()
+      const dead = this.#nodes.find(({ child }) => hasExited(child))
+      if (dead !== undefined) throw new BenchError(`${dead.name} exited; last lines of its log:\n${this.#tail(dead.name)}`)
+      const body = await callPd(this.pd[0], path).catch(() => undefined)
+      if (body !== undefined && isReady(body)) return
+    }
+    const { name } = this.#nodes.at(-1)!
+    throw new BenchError(`${failure} after ${startMsMax / 1_000} s; last lines of the log of ${name}:\n${this.#tail(name)}`)
+  }
+
+  #tail(name: string): string { return readFileSync(join(this.folder, `${name}.log`), 'utf8').trimEnd().split('\n').slice(-logLinesShown).join('\n') }
+}
+
+const hasExited = (child: ChildProcess): boolean => child.exitCode !== null || child.signalCode !== null
+
+/** Calls PD's HTTP API, which karst serves too. With `body`, the request is a POST. @throws BenchError unless the status is 2xx */
+export async function callPd(address: string, path: string, body?: object): Promise<unknown> {
+  const post = body && { method: 'POST', body: JSON.stringify(body), headers: { 'content-type': 'application/json' } }
+  const response = await fetch(`http://${address}/pd/api/v1/${path}`, { ...post, signal: AbortSignal.timeout(10_000) })
+  if (!response.ok) throw new BenchError(`PD at ${address}, ${path}: ${response.status} ${(await response.text()).trim()}`)
+  return await response.json()
+}

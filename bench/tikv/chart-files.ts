@@ -1,0 +1,46 @@
+/** Reads the `--json` files that the chart draws, and writes the chart. */
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { dirname } from 'node:path'
+import { BenchError, median } from '../harness/figures.js'
+import { verdictOf, type Results } from '../scale-out/report.js'
+import { drawChart, type ChartData, type Curve } from './chart.js'
+import { figureNames } from './table.js'
+
+/** @param read  throws if the JSON is not of the expected form */
+function readResult<Json, Result>(path: string, command: string, read: (json: Json) => Result): Result {
+  try {
+    return read(JSON.parse(readFileSync(path, 'utf8')) as Json)
+  } catch (error) {
+    throw new BenchError(`cannot draw ${path} (${(error as Error).message}); pass the file that ${command} --json wrote`)
+  }
+}
+
+function requireFigures(figures: readonly unknown[]): void {
+  if (figures.length === 0) throw new Error('it has no rows')
+  if (!figures.every(figure => Number.isFinite(figure))) throw new Error('a figure is missing')
+}
+
+export const readCurves = (path: string): Curve[] => readResult(path, 'karst bench scale-out', ({ rows, cap }: Results) => {
+  const curves = rows.map(result => ({
+    title: `${result.row.about}${verdictOf(result).isValid ? '' : ' (invalid run)'}`, cpuShare: cap?.share,
+    points: result.sizes.map(({ stores, windows }) => ({
+      stores, ratio: median(windows.map((window, round) => window.perSecond / result.sizes[0].windows[round]!.perSecond)),
+    })),
+  }))
+  requireFigures(curves.flatMap(({ points }) => points.flatMap(({ stores, ratio }) => [stores, ratio])))
+  return curves
+})
+
+export function writeChart(path: string, data: ChartData): void {
+  mkdirSync(dirname(path), { recursive: true })
+  writeFileSync(path, drawChart(data))
+}
+
+/** `karst bench chart` */
+export function redraw(comparisonPath: string, scaleOutPath: string | undefined, svgPath: string): void {
+  const comparison = readResult(comparisonPath, 'karst bench --vs tikv', ({ subject, outcomes }: ChartData) => {
+    requireFigures(outcomes.flatMap(outcome => figureNames.flatMap(name => [outcome[name].ratio.median, outcome[name].ratio.high])))
+    return { subject, outcomes }
+  })
+  writeChart(svgPath, { ...comparison, curves: scaleOutPath === undefined ? [] : readCurves(scaleOutPath) })
+}

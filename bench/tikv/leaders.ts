@@ -1,0 +1,40 @@
+import { BenchError } from '../harness/figures.js'
+import { pause } from '../harness/processes.js'
+import { callPd, storeCount } from '../systems/tikv-cluster.js'
+
+/** The fields of PD's JSON that are read here. */
+interface Region {
+  readonly id: number
+  readonly start_key: string
+  readonly peers?: readonly { readonly store_id: number; readonly role_name: string }[]
+  readonly pending_peers?: readonly unknown[] | null
+  readonly leader?: { readonly store_id?: number }
+}
+
+const settleMsMax = 300_000
+
+/**
+ * Waits until every region has three up-to-date voters, and the stores lead the regions in turn, in key order. It uses only PD's HTTP API,
+ * so karst and TiKV get the same placement.
+ */
+export async function spreadLeaders(address: string, signal: AbortSignal): Promise<void> {
+  let pending = 'PD lists no region'
+  for (const untilMs = performance.now() + settleMsMax; performance.now() < untilMs; await pause(500)) {
+    signal.throwIfAborted()
+    const { regions } = await callPd(address, 'regions') as { readonly regions?: readonly Region[] | null }
+    const sorted = (regions ?? []).toSorted((left, right) => left.start_key < right.start_key ? -1 : 1)
+    let isSettled = sorted.length > 0
+    for (const [at, { id, peers = [], pending_peers: behind, leader }] of sorted.entries()) {
+      const voters = peers.filter(peer => peer.role_name === 'Voter').map(peer => peer.store_id).sort((left, right) => left - right)
+      const target = voters.length === storeCount && !behind?.length ? voters[at % storeCount] : undefined
+      if (target !== undefined && leader?.store_id === target) continue
+      isSettled = false
+      pending = target === undefined ? `region ${id} does not have ${storeCount} up-to-date voters` : `store ${target} does not lead region ${id}`
+      if (target === undefined) continue
+      // PD refuses a second operator while the first one runs.
+      await callPd(address, 'operators', { name: 'transfer-leader', region_id: id, to_store_id: target }).catch(() => undefined)
+    }
+    if (isSettled) return
+  }
+  throw new BenchError(`${pending} after ${settleMsMax / 1_000} s`)
+}
