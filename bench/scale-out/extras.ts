@@ -39,11 +39,10 @@ export interface Growth {
   readonly rates: readonly number[]
 }
 
-const growth = { windowSeconds: 5, secondsMax: 120, warmUpSeconds: 15, afterSeconds: 10 }
+const growth = { windowSeconds: 5, secondsMax: 120, afterSeconds: 30 }
 
-/** Adds a node to a cluster that is under load. @param cap  limits the new stores: first while they warm up, then like the others */
-export async function addNode(cluster: NodeCluster, cap: (pids: readonly number[], isWarm: boolean) => void, signal: AbortSignal):
-Promise<Growth> {
+/** Adds a node to a cluster that is under load. @param cap  limits the new stores like the others */
+export async function addNode(cluster: NodeCluster, cap: (pids: readonly number[]) => void, signal: AbortSignal): Promise<Growth> {
   const marks: { readonly done: number; readonly atMs: number }[] = []
   const mark = async (): Promise<void> => {
     await sleep(1_000, undefined, { signal })
@@ -56,20 +55,18 @@ Promise<Growth> {
   while (marks.length <= growth.windowSeconds) await mark()
   const [before, storesBefore, startedMs] = [rateOf(growth.windowSeconds), cluster.stores.length, performance.now()]
   const pids = (await cluster.addNode()).map(store => store.pid)
-  cap(pids, false)
+  cap(pids)
   const higher = before * (1 + cluster.stores.length / storesBefore) / 2
   const rates: number[] = []
   let [lowest, passed] = [Infinity, 0]
   let seconds: number | undefined
-  while (passed < (seconds === undefined ? growth.secondsMax : seconds + growth.warmUpSeconds)) {
+  while (passed < (seconds === undefined ? growth.secondsMax : seconds + growth.afterSeconds)) {
     await mark()
     passed = (performance.now() - startedMs) / 1_000
     rates.push(Math.round(rateOf(1)))
     lowest = Math.min(lowest, rateOf(growth.windowSeconds))
     if (rateOf(growth.windowSeconds) >= higher) seconds ??= passed
   }
-  cap(pids, true)
-  for (let left = growth.afterSeconds; left > 0; left--) await mark()
   return { stores: [storesBefore, cluster.stores.length], before, lowest, after: rateOf(growth.windowSeconds), seconds, rates }
 }
 

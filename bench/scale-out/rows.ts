@@ -9,21 +9,26 @@ export interface Row {
   readonly required: number
   /** For each store of the cluster. */
   readonly inFlight: number
+  /** Its share of the cap. A get costs the client as much as the store, and the machine must keep idle time. */
+  readonly capFactor: number
   /** The default of `--warm-up`. */
   readonly warmUpSeconds: number
 }
 
 /** In the order in which they run. Gets read the keys of the puts. */
 export const rows: readonly Row[] = [
-  { name: 'put', about: 'raw puts', required: 3, inFlight: 128, warmUpSeconds: 30 },
-  { name: 'get', about: 'raw gets', required: 3.4, inFlight: 256, warmUpSeconds: 8 },
-  { name: 'txn', about: 'transactions of 2 keys', required: 2.6, inFlight: 32, warmUpSeconds: 45 },
+  { name: 'put', about: 'raw puts', required: 3, inFlight: 128, capFactor: 1, warmUpSeconds: 30 },
+  { name: 'get', about: 'raw gets', required: 3.4, inFlight: 256, capFactor: 0.6, warmUpSeconds: 8 },
+  { name: 'txn', about: 'transactions of 2 keys', required: 2.6, inFlight: 32, capFactor: 1, warmUpSeconds: 45 },
 ]
+
+/** `add-node` runs only four stores, so each gets this multiple of the cap. */
+export const growthCapFactor = 3.5
 
 /** What `karst bench scale-out` can run. */
 export const scaleOutParts: readonly { readonly name: string; readonly about: string }[] = [
   ...rows,
-  { name: 'add-node', about: 'add a fourth node to the large cluster under puts' },
+  { name: 'add-node', about: 'add a fourth node to the small cluster under puts' },
   { name: 'idle', about: 'memory and CPU time of an idle store' },
   { name: 'tso', about: 'PD\'s greatest rate of timestamp requests through gRPC' },
 ]

@@ -12,14 +12,14 @@ import { addNode, idleCost, tsoCeiling } from './extras.js'
 import { awaitRest, measure, placementOf, spreadLoad } from './measure.js'
 import { NodeCluster } from './node-cluster.js'
 import { sectionOf, verdictOf, type Results, type SizeResult } from './report.js'
-import { rows, type Row } from './rows.js'
+import { growthCapFactor, rows, type Row } from './rows.js'
 
 const storesPerNode = { small: 1, large: 4 }
 /** Sixteen stores and their clients need this many cores without caps. On a smaller machine each store gets a share of all cores. */
 const uncappedCoresMin = 40
-const shareOfMachine = 0.04
+const shareOfMachine = 0.035
 /** `records` is for each store. */
-const defaults = { seconds: 3, rounds: 3, records: 4_000 }
+const defaults = { seconds: 6, rounds: 5, records: 4_000 }
 /** A store that runs code for the first time has this multiple of its cap. Compiling takes seconds of CPU time, and would stall it. */
 const coldCapFactor = 4
 const coldSecondsMax = 40
@@ -27,7 +27,6 @@ const coldSecondsMax = 40
 const rest = { seconds: 14, secondsMax: 40 }
 /** Work that takes 80 ms on a whole core, such as a full garbage collection, stalls a capped store for the default election timeout. */
 const patientElections = 'raftstore.raft-election-timeout-ticks=50'
-const rampSeconds = 1
 
 export type ScaleOutOptions = BenchOptions & { readonly capWith?: 'cgroup' | 'signals' | 'none' }
 
@@ -66,7 +65,7 @@ class ScaleOut {
     this.#options = options
     this.#context = context
     const share = shareOf(options)
-    const caps = this.#caps = share === undefined || options.capWith === 'none' ? undefined : openCpuCaps(share, options.capWith)
+    const caps = this.#caps = share === undefined || options.capWith === 'none' ? undefined : openCpuCaps(share * Math.min(...rows.map(row => row.capFactor)), options.capWith)
     this.results = { cap: caps && { share: share!, method: caps.method }, rows: [], failed: 0 }
   }
 
@@ -77,17 +76,18 @@ class ScaleOut {
     const large = await this.#start(storesPerNode.large)
     if (parts.includes('idle')) results.idle = await this.#step('measuring idle stores', () => idleCost(large, signal))
     if (parts.includes('tso')) results.tso = await this.#step('requesting timestamps', () => tsoCeiling(large, signal))
-    if (measured.length > 0) {
-      const small = await this.#start(storesPerNode.small)
-      for (const row of measured) results.rows.push({ row, sizes: await this.#compare(row, small, large) })
-    }
-    if (parts.includes('add-node')) await this.#grow(large, parts.includes('put'))
+    if (measured.length === 0 && !parts.includes('add-node')) return
+    const small = await this.#start(storesPerNode.small)
+    for (const row of measured) results.rows.push({ row, sizes: await this.#compare(row, small, large) })
+    if (parts.includes('add-node')) await this.#grow(small, parts.includes('put'))
   }
 
   async #stopLoads(): Promise<void> {
     const counts = await Promise.all(this.#clusters.map(({ clients }) => clients.stop()))
+    const failedBefore = this.results.failed
     this.results.failed = counts.reduce((sum, { failed }) => sum + failed, 0)
     this.results.firstError = counts.find(({ failed }) => failed > 0)?.firstError
+    if (this.results.failed > failedBefore) process.stderr.write(`${this.results.failed - failedBefore} operations failed\n`)
   }
 
   async close(): Promise<void> {
@@ -103,7 +103,8 @@ class ScaleOut {
     return work()
   }
 
-  #cap(pids: readonly number[], factor = 1): void { this.#caps?.set(pids, factor * this.results.cap!.share) }
+  #cap(pids: readonly number[], factor: number): void { this.#caps?.set(pids, factor * this.results.cap!.share) }
+  #shareFor(row: Row): number | undefined { return this.results.cap && row.capFactor * this.results.cap.share }
   #pin(pids: readonly number[], first = 0): void { if (this.#caps !== undefined) pinToCores(pids, first) }
   #sleep(seconds: number): Promise<void> { return sleep(1_000 * seconds, undefined, { signal: this.#context.signal }) }
 
@@ -129,17 +130,17 @@ class ScaleOut {
   }
 
   /** Writes the records, starts the load, and lets PD spread it. @returns the seconds that PD took */
-  async #spread(cluster: NodeCluster, job: LoadJob): Promise<number | undefined> {
-    const { signal } = this.#context
+  async #spread(cluster: NodeCluster, row: Row): Promise<number | undefined> {
+    const [{ signal }, job] = [this.#context, this.#job(cluster, row)]
     const hasRecords = job.row === 'get' && this.results.rows.length > 0
     this.#caps?.set(cluster.storePids, undefined)
     if (!hasRecords) await cluster.clients.fill(job)
-    this.#cap(cluster.storePids, hasRecords ? 1 : coldCapFactor)
+    this.#cap(cluster.storePids, hasRecords ? row.capFactor : coldCapFactor)
     // With the larger caps the machine can be the limit, so that no store is busy enough for PD to continue.
-    const timer = setTimeout(() => { this.#cap(cluster.storePids) }, 1_000 * coldSecondsMax)
+    const timer = setTimeout(() => { this.#cap(cluster.storePids, row.capFactor) }, 1_000 * coldSecondsMax)
     const seconds = await spreadLoad(cluster, job, signal).finally(() => { clearTimeout(timer) })
     if (!hasRecords) await awaitRest(cluster, 2, rest.secondsMax, signal)
-    this.#cap(cluster.storePids)
+    this.#cap(cluster.storePids, row.capFactor)
     return seconds
   }
 
@@ -152,7 +153,7 @@ class ScaleOut {
     this.#caps?.set(cluster.storePids, undefined)
     const seconds = this.#context.isGiven('warmUp') ? this.#options.warmUp : row.warmUpSeconds
     await this.#sleep(seconds * cluster.stores.length / (3 * storesPerNode.large))
-    this.#cap(cluster.storePids)
+    this.#cap(cluster.storePids, row.capFactor)
     await this.#schedule(cluster, 'resume')
   }
 
@@ -160,31 +161,28 @@ class ScaleOut {
     await admin.connection.pd.changeScheduling({ action, scheduler: 'all' })
   }
 
-  /** PD places the load in both clusters at once. Then they are measured in turn, with PD paused, because the load comes and goes. */
+  /**
+   * Both clusters are measured at the same time, so that they see the same machine. The load never pauses: a store that resumes runs
+   * other code and compiles it, which takes a minute under a cap.
+   */
   async #compare(row: Row, small: NodeCluster, large: NodeCluster): Promise<readonly [SizeResult, SizeResult]> {
     const { signal } = this.#context
     const { rounds, seconds } = this.#options
     const both = <T>(work: (cluster: NodeCluster) => Promise<T>): Promise<[T, T]> => Promise.all([work(small), work(large)])
-    const spread = await this.#step(`${row.about}: PD spreads the load`, () => both(one => this.#spread(one, this.#job(one, row))))
+    const spread = await this.#step(`${row.about}: PD spreads the load`, () => both(one => this.#spread(one, row)))
     await this.#step(`${row.about}: warming up`, () => this.#warmUp(large, row).then(() => this.#warmUp(small, row)))
     await this.#step(`${row.about}: PD settles`, () => both(cluster => awaitRest(cluster, rest.seconds, rest.secondsMax, signal)))
-    await both(cluster => this.#schedule(cluster, 'pause').then(() => awaitRest(cluster, 1, rest.secondsMax, signal)))
     const sizes = await both(async (cluster): Promise<SizeResult> => ({
       stores: cluster.stores.length, inFlight: this.#job(cluster, row).inFlight, spreadSeconds: spread[cluster === small ? 0 : 1],
       placement: await placementOf(cluster), windows: [],
     }))
-    await this.#stopLoads()
     await this.#step(`${row.about}: measuring`, async () => {
       for (let round = 0; round < rounds; round++) {
-        for (const [at, cluster] of [small, large].entries()) {
-          await cluster.clients.start(this.#job(cluster, row))
-          await this.#sleep(rampSeconds)
-          sizes[at]!.windows.push(await measure(cluster, seconds, this.results.cap?.share, signal))
-          await this.#stopLoads()
-        }
+        const windows = await both(cluster => measure(cluster, seconds, this.#shareFor(row), signal))
+        for (const [at, window] of windows.entries()) sizes[at]!.windows.push(window)
       }
     })
-    await both(cluster => this.#schedule(cluster, 'resume'))
+    await this.#stopLoads()
     return sizes
   }
 
@@ -193,15 +191,17 @@ class ScaleOut {
     const { signal } = this.#context
     const puts = rows[0]!
     const own = this.#job(cluster, puts)
-    const job = { ...own, inFlight: own.inFlight * (1 + storesPerNode.large / cluster.stores.length) }
+    const job = { ...own, inFlight: own.inFlight * (1 + storesPerNode.small / cluster.stores.length) }
     await this.#step('raw puts before adding a node', async () => {
-      if (hasRunPuts) await cluster.clients.start(job)
-      else await this.#spread(cluster, job).then(() => this.#warmUp(cluster, puts))
+      if (!hasRunPuts) await this.#spread(cluster, puts)
+      await cluster.clients.start(job)
+      await this.#warmUp(cluster, puts)
+      this.#cap(cluster.storePids, growthCapFactor)
       await awaitRest(cluster, rest.seconds, rest.secondsMax, signal)
     })
-    this.results.growth = await this.#step('adding a node', () => addNode(cluster, (pids, isWarm) => {
-      if (!isWarm) this.#pin(pids, cluster.stores.length - pids.length)
-      this.#cap(pids, isWarm ? 1 : coldCapFactor)
+    this.results.growth = await this.#step('adding a node', () => addNode(cluster, pids => {
+      this.#pin(pids, cluster.stores.length - pids.length)
+      this.#cap(pids, growthCapFactor)
     }, signal))
     await this.#stopLoads()
   }

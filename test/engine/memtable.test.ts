@@ -79,3 +79,19 @@ void t.test('looking rows up leaves nothing behind in memory', async t => {
   await engine.close()
   folder.remove()
 })
+
+void t.test('each flush adds a file to level 0, and the statistics count the family that has most', async t => {
+  const folder = temporaryFolder()
+  const engine = openRocksEngine({ path: folder.path })
+  const counts = [engine.stats().level0Files]
+  for (const cf of [Cf.Default, Cf.Default, Cf.Lock]) {
+    const batch = new BatchWriter()
+    batch.put(cf, Buffer.from('key'), Buffer.from('value'))
+    engine.write(batch.finish())
+    await new Promise(resolve => { engine.flush(resolve) })
+    counts.push(engine.stats().level0Files)
+  }
+  t.same(counts, [0, 1, 2, 2])
+  await engine.close()
+  folder.remove()
+})

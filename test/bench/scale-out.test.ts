@@ -1,0 +1,30 @@
+import t from 'tap'
+import type { Window } from '../../bench/scale-out/measure.js'
+import { sectionOf, verdictOf, type RowResult, type SizeResult } from '../../bench/scale-out/report.js'
+import { rows } from '../../bench/scale-out/rows.js'
+
+const costs = { p99Ms: 1, storeCpuUs: 1, pdCpuUs: 1, clientCpuUs: 1, requests: 1, raftMessages: 1, raftFrames: 1, syncs: 1 }
+
+const size = (stores: number, rates: readonly number[], change: Partial<Window> = {}): SizeResult => ({
+  stores, inFlight: stores, spreadSeconds: 20, placement: { regions: stores, requests: [] },
+  windows: rates.map(perSecond => ({ ...costs, perSecond, storeShares: Array(stores).fill(1), idleShare: 0.3, ...change })),
+})
+const gets = (small: SizeResult, large: SizeResult): RowResult => ({ row: rows.find(row => row.name === 'get')!, sizes: [small, large] })
+
+void t.test('the ratio is the median of the rounds, and counts only if a store was the limit', async t => {
+  const [small, large] = [[100, 200, 100], [350, 720, 100]]
+  t.match(verdictOf(gets(size(3, small), size(12, large))), { ratio: 3.5, isValid: true, isMet: true })
+  t.match(verdictOf(gets(size(3, [100]), size(12, [330]))), { isValid: true, isMet: false })
+  const invalid = { isValid: false, isMet: false }
+  t.match(verdictOf(gets(size(3, small, { storeShares: [0.89, 0.5, 0.5] }), size(12, large))), invalid, 'no store used its cap')
+  t.match(verdictOf(gets(size(3, small), size(12, large, { idleShare: 0.09 }))), invalid, 'the machine was the limit')
+  t.match(verdictOf(gets(size(3, [100]), size(12, [450]))), invalid, 'more than the stores can explain')
+})
+
+void t.test('the notes state each cap, and failed operations', async t => {
+  const { notes } = sectionOf({
+    cap: { share: 0.1, method: 'signals' }, rows: [gets(size(3, [100]), size(12, [350]))], failed: 2, firstError: 'TimeoutError',
+    growth: { stores: [3, 4], before: 300, lowest: 250, after: 400, seconds: 30, rates: [] },
+  })
+  t.match(notes.join('\n'), /\(signals\): 0\.06 for get, 0\.35 for add-node\.\n2 operations FAILED, the first with: TimeoutError/)
+})
