@@ -107,7 +107,7 @@ interface PlaygroundState {
         readonly storeId: number;
         readonly fault: Fault | null;
     }[];
-    /** Only with `--geo`. */
+    /** The playground's zones; present only with `--geo`. */
     readonly zones?: readonly PlaygroundZone[];
     /** The current `--demo` scene, or empty. */
     readonly scene: string;

@@ -86,7 +86,7 @@ declare class Identity {
     /** A route that the table does not list needs admin. @returns why the client may not use the route; the denial is logged */
     denial(asked: string): string | undefined;
     barrierDenial(ttlMs: number): string | undefined;
-    /** Below admin, each certificate has GC barriers of its own, so that it cannot move or drop another service's. */
+    /** Gives each non-admin certificate its own namespace of GC barriers, so that it cannot move or drop another service's barrier. */
     barrierOwner(owner: string): string;
     /** The client for which this one forwards a call. It never has a higher role. */
     actingFor(commonName: string, role: Role): Identity;
@@ -308,6 +308,11 @@ interface UndeterminedError$1 {
     readonly kind: 'Undetermined';
     readonly reason: string;
 }
+/**
+ * The invalid arguments that a program can react to. `FileNotStaged`: the store lacks a file that it was to ingest. `UnderCollectedDelete`:
+ * a version to ingest lies under a Delete record that GC may have collected.
+ */
+type RefusalCode = 'FileNotStaged' | 'UnderCollectedDelete';
 /** The request itself is invalid, and a retry will not help. `limit` names the limit that was exceeded. */
 type RequestError = {
     readonly kind: 'LimitExceeded';
@@ -317,6 +322,7 @@ type RequestError = {
 } | {
     readonly kind: 'InvalidArgument';
     readonly reason: string;
+    readonly code?: RefusalCode;
 } | {
     readonly kind: 'ClusterIdMismatch';
     readonly requested: string;
@@ -983,7 +989,7 @@ interface SchedulingStatus {
 interface SchedulingRequest {
     /** add, remove, pause, resume or limit */
     readonly action: string;
-    /** Such as `balance-leader`, `evict-leader-4` or `scatter-range-orders`. pause and resume also accept `all`. */
+    /** The scheduler's name, such as `balance-leader`, `evict-leader-4` or `scatter-range-orders`. pause and resume also accept `all`. */
     readonly scheduler: string;
     /** The range of a new scatter-range scheduler, in engine keys. */
     readonly start: Uint8Array;
@@ -1122,10 +1128,10 @@ interface IngestResponses {
 }
 
 interface ExportTarget {
-    /** Used without `s3`. */
+    /** The local directory, used if `s3` is not set. */
     readonly directory: string;
     readonly s3: Readonly<Record<S3Field, string>> | undefined;
-    /** The data files go there, named after their SHA-256. This path and the next are relative to the location. */
+    /** The folder for the data files, which are named after their SHA-256. This path and the next are relative to the location. */
     readonly folder: string;
     /** A store writes nothing unless the file of this name plus `.token` holds `token`. */
     readonly tokenPath: string;
@@ -1142,8 +1148,24 @@ interface ExportRange {
     /** Only changes after this timestamp are exported. 0: all rows are. */
     readonly sinceTs: Ts;
     readonly resolvedLocks: readonly Ts[];
-    /** The files end when their rows have this size. */
+    /** A file is finished when its rows reach this size. */
     readonly fileBytes: number;
+    /** Without a target: only the puts that were committed at this timestamp count in the digest of the rows. */
+    readonly commitTs: Ts;
+}
+interface BackupRange {
+    readonly context: RequestContext;
+    readonly fileId: Uint8Array;
+    /** An SST file that Export has written, and the file of its long values if it has one. */
+    readonly files: readonly {
+        readonly sha256: Uint8Array;
+        readonly storedBytes: number;
+    }[];
+    /** 0: the rows are raw. */
+    readonly commitTs: Ts;
+    /** The rows to stage. An empty end is open. */
+    readonly start: Uint8Array;
+    readonly end: Uint8Array;
 }
 interface ExportedFile {
     /** `default`, `write` or `deletes`. */
@@ -1176,10 +1198,15 @@ interface BulkRequests extends IngestRequests {
         readonly start: Uint8Array;
         readonly end: Uint8Array;
     };
-    /** Writes the next SST files of a range. Without a range it checks the target, and without that only whether the store can export. */
+    /** Writes the next SST files of a range. Without a range it checks the target, and without a target it only computes digests. */
     Export: {
         readonly target: ExportTarget | undefined;
         readonly range: ExportRange | undefined;
+    };
+    /** Stages rows of a backup for IngestFiles. Without a range it checks the target, and without that only whether the store can. */
+    StageBackup: {
+        readonly target: ExportTarget | undefined;
+        readonly range: BackupRange | undefined;
     };
     /** A page of the keys of PD's etcd store that a backup keeps. The last page is empty. */
     PdExport: {
@@ -1206,13 +1233,19 @@ interface BulkResponses extends IngestResponses {
     Export: {
         readonly errors: readonly KeyError[];
         readonly files: readonly ExportedFile[];
-        /** Of the transactional keys that exist at `ts` and at `sinceTs`. */
+        /** Digests of the transactional keys that exist at `ts` and at `sinceTs`, and of the keys and values of the puts or raw rows. */
         readonly digests: readonly {
             readonly keys: number;
             readonly sum: number;
         }[];
         readonly resume: Uint8Array | undefined;
         /** Why the store cannot use the target. Empty: it can. */
+        readonly failure: string;
+    };
+    /** `resume`: the files' first key at or above `end`. `failure`: why the store cannot use the target or the files, or empty. */
+    StageBackup: {
+        readonly isEmpty: boolean;
+        readonly resume: Uint8Array | undefined;
         readonly failure: string;
     };
     PdExport: {
@@ -1337,7 +1370,10 @@ interface CheckTxnStatusRequest {
     readonly callerStartTs: Ts;
     /** The time against which the TTL is checked; tsMax: treat the lock as expired. */
     readonly currentTs: Ts;
-    /** Roll back a transaction that has left no trace. Otherwise the result is TxnNotFound, because its prewrite may still arrive. */
+    /**
+     * Roll back a transaction that has no lock or record on its primary key. Otherwise the result is TxnNotFound, because its prewrite may
+     * still arrive.
+     */
     readonly rollbackIfNotExist: boolean;
     /** The transaction is known to have fallen back from async commit. */
     readonly forceSyncCommit: boolean;
@@ -1652,7 +1688,7 @@ interface MaintenanceRequests {
     SurveyReplicas: {
         readonly afterRegionId: RegionId | 0;
     };
-    /** action: replay, drop, refound or fill */
+    /** Runs one step of unsafe recovery. `action` is replay, drop, refound or fill. */
     Salvage: {
         readonly action: string;
         readonly regionId: RegionId;
@@ -1699,7 +1735,7 @@ interface MaintenanceResponses {
         readonly values: string;
         readonly online: string;
     };
-    /** state: unknown, running, done, unreadable or skipped */
+    /** The replica's digest for a consistency check. `state` is unknown, running, done, unreadable or skipped. */
     GetDigest: {
         readonly state: string;
         readonly reason: string;
@@ -2326,8 +2362,8 @@ type CallResult<N extends RpcName> = {
 interface CallOptions {
     readonly timeoutMs: number;
     /**
-     * Makes `timeoutMs` the limit of an attempt, and this the caller's own, which is never exceeded. The attempt then also gets the
-     * round-trip time, and starts anew whenever something that holds it up makes progress: the dial, its upload, data ahead of it in
+     * The caller's overall time limit, which is never exceeded. If it is set, `timeoutMs` limits only inactivity: it is extended by the
+     * round-trip time, and restarts whenever something that delays the call makes progress: the dial, its upload, data ahead of it in
      * either direction, or the server's replication over a slow link.
      */
     readonly limitMs?: number;
@@ -2708,7 +2744,7 @@ declare class LimitExceededError extends KarstError {
 /** An argument is invalid. Nothing was written. */
 declare class InvalidArgumentError extends KarstError {
     readonly name = "InvalidArgumentError";
-    constructor(reason: string);
+    constructor(reason: string, options?: ErrorOptions);
 }
 /** A write to several regions was applied in some of them, and definitely not in the others. `cause` is the first failure. */
 declare class PartialWriteError extends KarstError {
@@ -3161,11 +3197,11 @@ declare class TxnCalls {
     observe(ts: Ts): void;
     /** Whether any store could save time by obtaining a timestamp. */
     get isPdFar(): boolean;
-    /** Whether this store gets a timestamp enough sooner than the client would. */
+    /** Whether letting this store obtain a timestamp saves enough time, compared with the client's own round trip to PD. */
     isShortcut(storeId: StoreId): boolean;
-    /** Whether that holds for the leaders of all these wire keys, as far as the cache knows them. */
+    /** Whether `isShortcut` holds for the leaders of all these wire keys, as far as the cache knows them. */
     isShortcutFor(keys: readonly Uint8Array[]): boolean;
-    /** `about`, from a timestamp that is at most a second old. */
+    /** An estimate of PD's time, based on a timestamp that is at most a second old. */
     recent(deadline: Deadline): Promise<Ts>;
     deadline(timeoutMs: number, signal?: AbortSignal, latestMs?: number, priority?: Priority): Deadline;
     /** @throws AbortedError, TimeoutError */

@@ -6,6 +6,7 @@
 #include <cstdint>
 
 #include "../common/bytes.h"
+#include "../common/crc32c.h"
 
 namespace karst::exporting {
 
@@ -49,6 +50,15 @@ struct KeyDigest {
   void Add(const rocksdb::Slice& key) {
     uint32_t hash = 0x811c9dc5U;
     for (size_t at = 0; at < key.size(); at++) hash = (hash ^ static_cast<uint8_t>(key[at])) * 0x01000193U;
+    AddHash(hash);
+  }
+
+  /** For a digest of rows, which only stores compute. The key's length is the seed, so that no byte can pass from key to value. */
+  void Add(const rocksdb::Slice& key, const rocksdb::Slice& value) {
+    AddHash(Crc32c(value.data(), value.size(), Crc32c(key.data(), key.size(), static_cast<uint32_t>(key.size()))));
+  }
+
+  void AddHash(uint32_t hash) {
     hash = (hash ^ (hash >> 16U)) * 0x85ebca6bU;
     keys++;
     sum += hash ^ (hash >> 13U);

@@ -16,6 +16,9 @@ namespace karst::exporting {
 namespace {
 
 constexpr int kExportNiceSteps = 10;
+/** The flags of exportOpen. */
+constexpr uint64_t kIsNative = 1;
+constexpr uint64_t kIsDigestOnly = 2;
 constexpr napi_type_tag kHandleTag{0x6b617273742d6578U, 0x706f72742d736574U};
 
 /** Runs on libuv's thread pool, and settles a promise with a list of byte strings. It is destroyed on the JavaScript thread. */
@@ -135,7 +138,7 @@ std::string PackedNumbers(const std::vector<uint64_t>& numbers) {
   return {reinterpret_cast<const char*>(numbers.data()), numbers.size() * sizeof(uint64_t)};
 }
 
-/** exportOpen(layout, compression, level, isNative, timestamps, nowSeconds, bytesMax): returns the handle of an empty set of files. */
+/** exportOpen(layout, compression, level, flags, timestamps, nowSeconds, bytesMax): returns the handle of an empty set of files. */
 napi_value ExportOpen(napi_env env, napi_callback_info info) {
   const Args<7> args(env, info);
   constexpr std::array<rocksdb::CompressionType, 3> compressions{rocksdb::kZSTD, rocksdb::kLZ4Compression, rocksdb::kSnappyCompression};
@@ -147,7 +150,8 @@ napi_value ExportOpen(napi_env env, napi_callback_info info) {
   }
   spec.layout = static_cast<Layout>(args.U64(0));
   spec.compression = {compressions[args.U64(1)], args.Int(2)};
-  spec.isNative = args.Int(3) != 0;
+  spec.isNative = (args.U64(3) & kIsNative) != 0;
+  spec.isDigestOnly = (args.U64(3) & kIsDigestOnly) != 0;
   std::memcpy(spec.timestamps.data(), timestamps.data, timestamps.size);
   spec.nowSeconds = args.U64(5);
   spec.bytesMax = args.U64(6);
@@ -170,7 +174,7 @@ Failure RunStep(FileSet& set, const Attachment& attachment, const std::string& s
   if (!isLast && !set.isComplete()) return {};
   if (const rocksdb::Status status = set.Finish(); !status.ok()) return Failure::Of(status);
   const auto& digests = set.digests();
-  results->push_back(PackedNumbers({digests[0].keys, digests[0].sum, digests[1].keys, digests[1].sum}));
+  results->push_back(PackedNumbers({digests[0].keys, digests[0].sum, digests[1].keys, digests[1].sum, digests[2].keys, digests[2].sum}));
   results->insert(results->end(), set.firstKeys().begin(), set.firstKeys().end());
   for (ExportedFile& file : set.files()) {
     results->push_back(PackedNumbers({file.rows, file.rowBytes, file.crc64Xor}));

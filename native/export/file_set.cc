@@ -94,7 +94,8 @@ void FileSet::ReadVersions(Readers& readers) {
     std::copy_n(VersionTs(rows), kTimestampBytes, deletedAt.begin());
     std::copy_n(record.startTs(), kTimestampBytes, deletedAt.begin() + kTimestampBytes);
   }
-  if (exists && isChanged) AddPut(readers, record);
+  const char* onlyTs = sinceTs + kTimestampBytes;
+  if (exists && isChanged && (IsTsZero(onlyTs) || IsSameTs(VersionTs(rows), onlyTs))) AddPut(readers, record);
   const bool existed = spec_.isNative && isIncremental && readers.before.ReadVersions(rows, engineKey_) == KeyReader::kValue;
   if (isDeleted && (existed || !spec_.isNative)) AddDelete(source, deletedAt.data(), deletedAt.data() + kTimestampBytes);
   if (spec_.isNative && exists) digests_[0].Add(storedKey_);
@@ -191,6 +192,7 @@ void FileSet::BeginRecord(char type, const char* startTs) {
 
 /** @param ts  appended to `fileKey_`; nullptr: nothing is */
 void FileSet::Put(RecordSource& source, Part part, const char* ts, const Slice& value) {
+  if (spec_.isDigestOnly) return;
   const size_t keyBytes = fileKey_.size();
   if (ts != nullptr) fileKey_.append(ts, kTimestampBytes);
   if (const rocksdb::Status status = files_[part].builder.Put(fileKey_, value); !status.ok()) {
@@ -205,6 +207,7 @@ void FileSet::Count(Part part, const Slice& key, const Slice& value, bool isDele
   file.rowBytes += key.size() + value.size();
   bytes_ += storedKey_.size() + value.size();
   if (!spec_.isNative) file.crc64Xor ^= Crc64::Of(key, value);
+  else if (!isDelete) digests_[2].Add(key, value);
   if (std::string& first = firstKeys_[isDelete ? 1 : 0]; first.empty()) first = storedKey_;
 }
 

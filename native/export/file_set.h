@@ -18,8 +18,10 @@ struct FileSpec {
   Compression compression;
   /** For `karst backup`: one keyspace, deletes in a file of their own, and key digests instead of CRC-64. */
   bool isNative = false;
-  /** Stored timestamps: the read's, then that of the previous backup, or 0. */
-  std::array<char, 2 * kTimestampBytes> timestamps{};
+  /** No file is built. */
+  bool isDigestOnly = false;
+  /** Stored timestamps: the read's; that of the previous backup, or 0; the only commit timestamp whose puts count, or 0. */
+  std::array<char, 3 * kTimestampBytes> timestamps{};
   /** Raw rows that expire by then are left out. */
   uint64_t nowSeconds = 0;
   /** The set is full when its keys and values have this size. */
@@ -57,8 +59,8 @@ class FileSet {
   std::array<ExportedFile, 3>& files() { return files_; }
   /** The stored keys of the first put or raw row, and of the first delete. */
   const std::array<std::string, 2>& firstKeys() const { return firstKeys_; }
-  /** Of the keys that exist at the read's timestamp, and at the previous backup's. */
-  const std::array<KeyDigest, 2>& digests() const { return digests_; }
+  /** Of the keys that exist at the read's timestamp, and at the previous backup's; then of the puts or raw rows, with values. */
+  const std::array<KeyDigest, 3>& digests() const { return digests_; }
 
  private:
   /** What a step reads with. */
@@ -86,7 +88,7 @@ class FileSet {
   const FileSpec spec_;
   std::array<ExportedFile, 3> files_;
   std::array<std::string, 2> firstKeys_;
-  std::array<KeyDigest, 2> digests_;
+  std::array<KeyDigest, 3> digests_;
   std::string resume_;
   uint64_t bytesRead_ = 0;
   uint64_t bytes_ = 0;

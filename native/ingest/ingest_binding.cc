@@ -13,8 +13,10 @@
 #include "../common/bytes.h"
 #include "../common/completion.h"
 #include "../common/modules.h"
+#include "backup_file.h"
 #include "row_files.h"
 #include "tikv_file.h"
+#include "write_batches.h"
 
 namespace karst::ingest {
 namespace {
@@ -22,7 +24,7 @@ namespace {
 using rocksdb::Status;
 
 struct Job {
-  enum Kind : uint8_t { kAdd = 0, kConvert = 1, kSeal = 2, kDiscard = 3, kRead = 4, kIngest = 5 };
+  enum Kind : uint8_t { kAdd = 0, kConvert = 1, kSeal = 2, kDiscard = 3, kRead = 4, kIngest = 5, kAddBatches = 6, kAddBackup = 7 };
   int32_t number = 0;
   int32_t kind = kAdd;
   Fields fields;
@@ -140,10 +142,28 @@ class FileThreads {
     if (job.kind == Job::kDiscard) return Status::OK();
     if (writer == nullptr) return Status::InvalidArgument("an earlier write to the file has failed");
     if (job.kind == Job::kSeal) return writer->Seal(result);
-    Status status = job.kind == Job::kAdd ? writer->AddBatch(job.fields.at(1))
-                                          : ConvertTikvFile(TikvFileOf(job), isStopping_, writer.get(), result);
+    Status status = AddRows(job, writer.get(), result);
     if (status.ok()) found->second = std::move(writer);
     return status;
+  }
+
+  Status AddRows(const Job& job, RowFileWriter* writer, Fields* result) const {
+    const Fields& fields = job.fields;
+    if (job.kind == Job::kAdd) return writer->AddBatch(fields.at(1));
+    if (job.kind == Job::kConvert) return ConvertTikvFile(TikvFileOf(job), isStopping_, writer, result);
+    const RowRules rules{job.NumberAt(1, 0), job.NumberAt(1, 1), job.NumberAt(1, 2) != 0};
+    if (job.kind == Job::kAddBackup) {
+      const BackupFile file{fields.at(2), fields.at(3), fields.at(4), fields.at(5), job.NumberAt(1, 3), job.NumberAt(1, 4)};
+      return AddBackupFile(file, rules, isStopping_, writer, &result->emplace_back());
+    }
+    const KeyLayout layout{fields.at(2), job.NumberAt(1, 3) != 0};
+    WrittenRows written;
+    for (size_t at = 3; at < fields.size(); at++) {
+      if (Status status = AddWriteBatch(fields[at], layout, rules, writer, &written); !status.ok()) return status;
+    }
+    const std::array<uint64_t, 3> numbers{written.rows, written.bytes, writer->bytes()};
+    result->emplace_back(reinterpret_cast<const char*>(numbers.data()), sizeof numbers);
+    return Status::OK();
   }
 
   static TikvFile TikvFileOf(const Job& job) {

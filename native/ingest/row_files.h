@@ -38,6 +38,7 @@ class RowFileWriter {
   rocksdb::Status Seal(Fields* summary);
   /** The size of the rows as packed records. */
   uint64_t bytes() const { return bytes_; }
+  const std::string& lastKey(RowKind kind) const { return parts_[kind].lastKey; }
 
  private:
   struct Parts {

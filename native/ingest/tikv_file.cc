@@ -1,9 +1,8 @@
 #include "tikv_file.h"
 
-#include <algorithm>
-
 #include "../common/bytes.h"
 #include "../mvcc/mvcc_record.h"
+#include "version_writer.h"
 
 namespace karst::ingest {
 namespace {
@@ -22,22 +21,6 @@ Slice WithoutTs(const Slice& key) { return {key.data(), key.size() - kTimestampB
 void AppendTs(uint64_t ts, std::string* to) {
   to->resize(to->size() + kTimestampBytes);
   Store<uint64_t>(to->data() + to->size() - kTimestampBytes, __builtin_bswap64(~ts));
-}
-
-bool TakeVarint(Slice* bytes, uint64_t* number) {
-  *number = 0;
-  for (int shift = 0; shift < 64 && !bytes->empty(); shift += 7) {
-    const auto byte = static_cast<uint8_t>((*bytes)[0]);
-    bytes->remove_prefix(1);
-    *number |= static_cast<uint64_t>(byte & 0x7f) << shift;
-    if (byte < 0x80) return true;
-  }
-  return false;
-}
-
-Status BadRow(const char* problem, const Slice& key) {
-  constexpr size_t kShownBytes = 64;
-  return Status::InvalidArgument("key " + Slice(key.data(), std::min(key.size(), kShownBytes)).ToString(true) + " " + problem);
 }
 
 class Converter {

@@ -1,5 +1,5 @@
 /** The cluster as backup and restore use it: all keyspaces at once, and the bulk requests. */
-import { PdUnreachableError } from '../client/errors.js'
+import { InvalidArgumentError, PdUnreachableError } from '../client/errors.js'
 import { addressOf } from '../client/pd-leader.js'
 import { RawClient } from '../client/raw-client.js'
 import { outcomeError } from '../client/raw-scan.js'
@@ -14,11 +14,14 @@ import type { Passes } from '../client/txn/lock-resolver.js'
 import { compareBytes, copyBytes, emptyBytes } from '../common/bytes.js'
 import type { Env } from '../common/env.js'
 import { isRegionError } from '../common/errors.js'
-import type { Ts } from '../common/ids.js'
+import type { RefusalCode } from '../common/errors.js'
+import type { StoreId, Ts } from '../common/ids.js'
 import type { EngineRange } from '../common/key-codec.js'
 import { encodeBytes } from '../common/memcomparable.js'
+import type { Region } from '../common/region.js'
 import { PackedRows } from '../common/rows.js'
 import type { Row } from '../common/rows.js'
+import { tsZero } from '../common/ts-codec.js'
 import { viewOf } from '../gateway/keys/key-view.js'
 import { PdRefusedError } from '../pd/api.js'
 import type { PdClient } from '../pd/api.js'
@@ -46,13 +49,30 @@ export type ReadTs = Ts | 'latest'
 /** `storeId` is that of the leader, or 0 if PD knows none. */
 export interface LedRegion { readonly endKey: Uint8Array; readonly storeId: number }
 
+export interface Leader { readonly region: Region; readonly storeId: StoreId }
+
 type Done<N extends RpcName> = Outcome<N> & { kind: 'done' }
+type AskedRange = Omit<ExportRange, 'context' | 'ts' | 'resolvedLocks'>
 type ReadAt = Requests['KvGet']['at']
 interface ReadResult { readonly value: Pick<Responses['KvGet'], 'errors'> }
 
 const pageRows = 512
 /** A store that is silent for this long may be dead, so the request goes to another replica. */
 const attemptMs = 10_000
+
+/** The store that leads an engine key. */
+export function leaderAt(regions: readonly LedRegion[], key: Uint8Array): number {
+  let [low, high] = [0, regions.length - 1]
+  while (low < high) {
+    const middle = (low + high) >> 1
+    if (compareBytes(key, regions[middle]!.endKey) < 0) high = middle
+    else low = middle + 1
+  }
+  return regions[low]?.storeId ?? 0
+}
+
+export const refusalCodeOf = (error: unknown): RefusalCode | undefined =>
+  error instanceof InvalidArgumentError ? error.cause as RefusalCode | undefined : undefined
 
 export class ClusterLink {
   readonly pd: PdClient
@@ -99,13 +119,34 @@ export class ClusterLink {
     return called.answered ? called.result : undefined
   }
 
-  /** Returns a function that has the leader write the next files of a range, and resolves the locks that it meets. */
-  exporter(ts: Ts): (target: ExportTarget, range: Omit<ExportRange, 'context' | 'ts' | 'resolvedLocks'>) => Promise<Done<'Export'>> {
+  /** Like `callStore`, over the store's standing connection and with the whole time limit. */
+  async callStoreById<N extends RpcName>(storeId: StoreId, name: N, request: Requests[N]): Promise<RpcResult<N> | undefined> {
+    const { pool } = this.router
+    const channel = pool.ready(storeId) ?? await new Promise<RpcChannel | undefined>(resolve => { pool.connect(storeId, resolve) })
+    const called = await channel?.call(name, request, { timeoutMs: this.timeoutMs })
+    return called?.answered === true ? called.result : undefined
+  }
+
+  /** The region of an engine key, as its leader has just confirmed it. @throws KarstError */
+  async leaderOf(key: Uint8Array): Promise<Leader> {
+    let leaderId = 0
+    const { route: { region } } = await this.call('KvIngest', 'read', key, context => {
+      leaderId = context.peerId
+      return { context, commitTs: tsZero, rows: PackedRows.of([]), deletes: [] }
+    })
+    return { region, storeId: (region.peers.find(({ peerId }) => peerId === leaderId) ?? region.peers[0]!).storeId }
+  }
+
+  /**
+   * Returns a function that has the leader write the next files of a range, and resolves the locks that it meets. Without a target the
+   * leader only computes their digests.
+   */
+  exporter(ts: ReadTs): (target: ExportTarget | undefined, range: AskedRange) => Promise<Done<'Export'>> {
     const read = this.#reader(ts, true)
     // The request includes an upload.
     const silentMs = Math.max(attemptMs, Math.ceil(this.timeoutMs / 2))
-    return (target, range) => read(({ resolvedLocks }) =>
-      this.call('Export', 'read', range.start, context => ({ target, range: { ...range, context, ts, resolvedLocks } }), silentMs))
+    return (target, range) => read(({ ts: at, resolvedLocks }) =>
+      this.call('Export', 'read', range.start, context => ({ target, range: { ...range, context, ts: at, resolvedLocks } }), silentMs))
   }
 
   /** Sends a request that may be repeated to the PD leader. */

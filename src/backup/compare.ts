@@ -2,20 +2,28 @@
  * Compares the keys and values of a cluster with the contents of a backup, with one file per task in memory.
  *
  * The commit timestamp of a transactional row tells which step of the chain wrote it. One scan of the target checks the rows of the full
- * backup, and counts those of each later step. Point reads then check the files of the later steps, and must account for those counts.
+ * backup, and counts those of the later steps. Point reads then check the files of the later steps, and must account for that count.
  * If every row is the backup's and none is outdated, the target has a subset of the backup's keys, and the digest shows if it has all.
+ *
+ * The range of an SST file is not scanned if the digest that its leaders compute is the file's, or was before the later steps were written.
  */
+import { KarstError } from '../client/errors.js'
 import { compareBytes, equalBytes } from '../common/bytes.js'
 import type { Ts } from '../common/ids.js'
 import type { EngineRange } from '../common/key-codec.js'
 import { encodeBytes } from '../common/memcomparable.js'
+import { endWithin } from '../common/region.js'
 import type { Row } from '../common/rows.js'
+import { tsZero } from '../common/ts-codec.js'
 import { isExpired } from '../rawkv/codec.js'
+import { leaderAt } from './cluster-link.js'
 import type { ClusterLink } from './cluster-link.js'
 import type { Contents, FileSet, Space } from './contents.js'
 import { isDamage } from './errors.js'
+import { sstFileBytes } from './format.js'
 import type { BackupFolder, DataFile } from './format.js'
-import { addKey, emptyDigest, sameDigest } from './key-digest.js'
+import { addKey, emptyDigest, sameDigest, sumDigests } from './key-digest.js'
+import type { KeyDigest } from './key-digest.js'
 import { describeKey, prefixRange } from './spaces.js'
 import type { RowKind } from './spaces.js'
 import { Tasks } from './tasks.js'
@@ -38,6 +46,8 @@ export interface CompareOptions extends WorkOptions {
   readonly firstTs: Ts
   /** All files have been written. Otherwise, a file that was not written need not be readable. */
   readonly isFinal: boolean
+  /** The result of `verifyFirstStep`. */
+  readonly verified?: ReadonlySet<DataFile> | undefined
 }
 
 /** A range of the target, and the one file of the full backup or of the raw rows that has keys in it. */
@@ -60,31 +70,79 @@ function segmentsOf({ kind, prefix, files }: Space, { folder }: FileSet): Segmen
   return starts.map((from, at) => ({ kind, range: { start: from, end: starts[at + 1] ?? end }, folder, file: files[at] }))
 }
 
+interface Digests {
+  /** Of all transactional keys in the range. */
+  readonly keys: KeyDigest
+  /** The number of raw rows, or of rows that have the first step's timestamp. */
+  readonly rows: number
+  /** The range has the keys and values of the file, and no others. */
+  readonly isWhole: boolean
+}
+
+/** undefined: the file has no digest, or a store cannot compute one. */
+async function digestsOf(link: ClusterLink, { kind, range: { start, end }, file }: Segment, commitTs: Ts): Promise<Digests | undefined> {
+  if (file?.rowSum === undefined) return undefined
+  const send = link.exporter('latest')
+  const asked = { isRaw: kind === 'raw', end, sinceTs: tsZero, fileBytes: 2 * sstFileBytes, commitTs }
+  let [keys, rows] = [emptyDigest(), emptyDigest()]
+  for (let from = start; compareBytes(from, end) < 0;) {
+    const sent = await send(undefined, { ...asked, start: from }).catch((error: unknown) => {
+      if (error instanceof KarstError && error.code === 'Unsupported') return undefined
+      throw error
+    })
+    const [keyDigest, , rowDigest] = sent?.value.digests ?? []
+    if (rowDigest === undefined) return undefined
+    keys = sumDigests([keys, keyDigest!])
+    rows = sumDigests([rows, rowDigest])
+    from = sent!.value.resume ?? endWithin(end, sent!.route.region)
+  }
+  const isWhole = sameDigest(rows, { keys: file.rows, sum: file.rowSum }) && (kind === 'raw' || keys.keys === rows.keys)
+  return { keys, rows: rows.keys, isWhole }
+}
+
+/** Call it before the later steps of a chain overwrite rows of the first. @returns the files that the target holds exactly */
+export async function verifyFirstStep(
+  link: ClusterLink, { steps, spaces }: Contents, options: WorkOptions, firstTs: Ts,
+): Promise<Set<DataFile>> {
+  const segments = spaces.filter(({ kind }) => kind === 'txn').flatMap(space => segmentsOf(space, steps[0]!))
+  const regions = await link.regions()
+  const tasks = new Tasks(options, segments.length, new Set(regions.map(({ storeId }) => storeId)).size)
+  const whole = await tasks.run(segments, async segment =>
+    (await digestsOf(link, segment, firstTs))?.isWhole === true ? [segment.file!] : [], ({ range }) => leaderAt(regions, range.start))
+  return new Set(whole.flat())
+}
+
 /** @throws BackupError, KarstError, PdUnavailableError */
 export async function compareTarget(link: ClusterLink, contents: Contents, options: CompareOptions): Promise<Comparison> {
   const { steps, raw, spaces } = contents
   const segments = spaces.flatMap(space => segmentsOf(space, space.kind === 'raw' ? raw : steps[0]!))
   const changes = steps.flatMap(({ folder, files }, step) => step === 0 ? [] : files.map(file => ({ step, folder, file })))
-  const tasks = new Tasks(options, segments.length + changes.length)
-  // A row expires by the clock of its store.
   const { stores } = await link.pd.getHealth()
+  const tasks = new Tasks(options, segments.length + changes.length, stores.length)
+  // A row expires by the clock of its store.
   const clockAheadMs = Math.max(0, ...stores.map(({ stats, silentMs }) => stats.wallMs + silentMs - Date.now())) + expirySlackMs
   const comparer = new Comparer(link, tasks, { ...options, steps: steps.length, clockAheadMs })
-  await tasks.run(segments, segment => comparer.scan(segment))
-  await tasks.run(changes, change => comparer.lookUp(change))
+  const regions = await link.regions()
+  await tasks.run(segments, async segment => {
+    if (!await comparer.settle(segment)) await tasks.inCommand(() => comparer.scan(segment))
+  }, ({ range }) => leaderAt(regions, range.start))
+  await tasks.run(changes, change => tasks.inCommand(() => comparer.lookUp(change)))
   return comparer.result(contents)
 }
 
-interface Settings extends Pick<CompareOptions, 'firstTs' | 'isFinal'> { readonly steps: number; readonly clockAheadMs: number }
+interface Settings extends Pick<CompareOptions, 'firstTs' | 'isFinal' | 'verified'> {
+  readonly steps: number
+  readonly clockAheadMs: number
+}
 
 class Comparer {
   readonly #link: ClusterLink
   readonly #tasks: Tasks
   readonly #settings: Settings
   readonly #incomplete = new Set<DataFile>()
-  readonly #digest = emptyDigest()
-  /** For each later step, the rows with its timestamp that no file has accounted for. */
-  readonly #unaccounted: number[]
+  #digest = emptyDigest()
+  /** The rows that are not of the first step, and that no file of a later step has accounted for. */
+  #unaccounted = 0
   #foreign: string | undefined
   #lacking: string | undefined
   #rawKeys = 0
@@ -94,10 +152,23 @@ class Comparer {
     this.#link = link
     this.#tasks = tasks
     this.#settings = settings
-    this.#unaccounted = new Array<number>(settings.steps).fill(0)
   }
 
   #stepOf(commitTs: Ts): number { return Number(commitTs - this.#settings.firstTs) }
+
+  /** Compares a range by its digests. false: it has to be scanned. */
+  async settle(segment: Segment): Promise<boolean> {
+    const { kind, file } = segment
+    const found = await digestsOf(this.#link, segment, this.#settings.firstTs)
+    if (found === undefined || !(found.isWhole || this.#settings.verified?.has(file!) === true)) return false
+    if (kind === 'raw') this.#rawKeys += found.rows
+    else {
+      this.#digest = sumDigests([this.#digest, found.keys])
+      this.#unaccounted += found.keys.keys - found.rows
+    }
+    await this.#tasks.paceStores(file!.bytes)
+    return true
+  }
 
   async scan({ kind, range, folder, file }: Segment): Promise<void> {
     const read = async (): Promise<readonly Row[]> => file === undefined ? [] : (await folder.readData(file)).unpack()
@@ -115,7 +186,7 @@ class Comparer {
           this.#absent(file!, expected[next++]!)
         }
         const wanted = order === 0 ? expected![next++] : undefined
-        if (step > 0 && step < this.#settings.steps) this.#unaccounted[step]!++
+        if (step > 0 && step < this.#settings.steps) this.#unaccounted++
         else if (step !== 0 || wanted === undefined || !equalBytes(wanted.value, value)) this.#foreign ??= describeKey(kind, key)
       }
       await this.#tasks.pace(bytes)
@@ -147,7 +218,7 @@ class Comparer {
         if (found >= step) current++
         else this.#lacking ??= `${describeKey('txn', key)} lacks the change of backup ${folder.name}`
         if (found !== step) continue
-        this.#unaccounted[step]!--
+        this.#unaccounted--
         if (file.kind === 'delete' || !equalBytes(expected[next]!.value, value)) this.#foreign ??= describeKey('txn', key)
       }
       await this.#tasks.pace(bytes)
@@ -155,11 +226,10 @@ class Comparer {
     if (current < file.rows) this.#incomplete.add(file)
   }
 
-  result({ steps, digest }: Contents): Comparison {
-    const odd = steps[this.#unaccounted.findIndex(count => count !== 0)]
+  result({ digest }: Contents): Comparison {
     const { keys } = this.#digest
     return {
-      foreign: this.#foreign ?? (odd && `a transactional key at the timestamp of backup ${odd.folder.name}`),
+      foreign: this.#foreign ?? (this.#unaccounted === 0 ? undefined : 'a transactional row'),
       lacking: this.#lacking
         ?? (sameDigest(this.#digest, digest) ? undefined : `its ${keys} transactional keys are not the backup's ${digest.keys}`),
       incomplete: this.#incomplete, keys: { txn: keys, raw: this.#rawKeys }, expired: this.#expired,

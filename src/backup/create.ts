@@ -1,12 +1,13 @@
-import { compareBytes, textKey, toHex } from '../common/bytes.js'
+import { textKey, toHex } from '../common/bytes.js'
 import type { Ts } from '../common/ids.js'
 import type { EngineRange } from '../common/key-codec.js'
 import { restoreRecordKey, unfinishedRestoreText } from '../common/restore-record.js'
 import { backupFolders, chainOf, manifestPath, nameOf, planPath, summaryOf } from './catalog.js'
 import type { Backup, Summary } from './catalog.js'
-import type { ClusterLink, LedRegion } from './cluster-link.js'
+import { leaderAt } from './cluster-link.js'
+import type { ClusterLink } from './cluster-link.js'
 import { copyAll, copyChanges, copyRaw } from './copy-range.js'
-import { DirectExport } from './direct.js'
+import { exportDirectly } from './direct.js'
 import { BackupError, isDamage } from './errors.js'
 import { BackupFolder, storedFiles } from './format.js'
 import type { DataFile, Manifest, Part, Plan } from './format.js'
@@ -16,6 +17,7 @@ import { checkOwner, writeIdentity } from './location.js'
 import { RestoreState } from './restore-state.js'
 import { cutRange, dataRanges } from './spaces.js'
 import type { BackupStorage } from './storage/api.js'
+import { StoreAccess } from './store-access.js'
 import { Tasks } from './tasks.js'
 import type { WorkOptions } from './tasks.js'
 
@@ -52,8 +54,8 @@ export async function createBackup(link: ClusterLink, storage: BackupStorage, op
     }
     const folder = new BackupFolder(storage, nameOf(tsOf(plan.ts)))
     if (!isResumed) await writePlan(folder, plan).catch((error: unknown) => barrier.dropAndThrow(error))
-    const direct = options.isDirect === false ? undefined : await DirectExport.open(link, folder)
-    const parts = await copyRanges({ link, folder, direct }, plan, options)
+    const access = options.isDirect === false ? undefined : await StoreAccess.open(link, 'Export', folder)
+    const parts = await copyRanges({ link, folder, access }, plan, options)
     if (base !== undefined && !sameDigest(sumDigests(parts.map(part => part.baseDigest)), base.manifest.digest)) {
       await barrier.dropAndThrow(new BackupError('BaseUnusable', `keys were destroyed or ingested outside transactions since backup ${
         base.folder.name}, for example when GC removed a dropped table. ${fullAdvice}`))
@@ -75,8 +77,7 @@ export async function createBackup(link: ClusterLink, storage: BackupStorage, op
     // Until here the previous backup is the newest, and the next incremental one needs its hold.
     if (options.holdMs > 0) await barrier.hold(tsOf(plan.ts), options.holdMs)
     await barrier.drop()
-    const warnings = direct?.obstacle === undefined ? [] : [`rows passed through this command, which is slower (${direct.obstacle})`]
-    return { ...summaryOf({ folder, manifest }), isResumed, warnings }
+    return { ...summaryOf({ folder, manifest }), isResumed, warnings: access?.warnings ?? [] }
   } finally {
     barrier.stopRenewing()
   }
@@ -132,10 +133,10 @@ async function newPlan(link: ClusterLink, ts: Ts, base: Backup | undefined): Pro
   return base === undefined ? plan : { ...plan, base: { name: base.folder.name, ts: base.manifest.ts } }
 }
 
-interface Route { readonly link: ClusterLink; readonly folder: BackupFolder; readonly direct: DirectExport | undefined }
+interface Route { readonly link: ClusterLink; readonly folder: BackupFolder; readonly access: StoreAccess | undefined }
 
-async function copyRanges({ link, folder, direct }: Route, plan: Plan, options: WorkOptions): Promise<Part[]> {
-  const tasks = new Tasks(options, plan.ranges.length)
+async function copyRanges({ link, folder, access }: Route, plan: Plan, options: WorkOptions): Promise<Part[]> {
+  const tasks = new Tasks(options, plan.ranges.length, access?.stores)
   const copy = { link, folder, tasks, ts: tsOf(plan.ts) }
   const baseTs = plan.base && tsOf(plan.base.ts)
   const finished = await folder.storage.sizes(`${folder.name}/parts`)
@@ -143,11 +144,11 @@ async function copyRanges({ link, folder, direct }: Route, plan: Plan, options: 
   return await tasks.run(plan.ranges, async ({ kind, start, end }, index) => {
     const name = `${index}.json`
     const earlier = finished.has(name) ? await folder.readDocument<Part>(`parts/${name}`).catch(undefinedIfDamaged) : undefined
-    if (earlier !== undefined && await areIntact(folder, earlier.files)) return earlier
+    if (earlier !== undefined && await tasks.inCommand(() => areIntact(folder, earlier.files))) return earlier
     const range = { start: Buffer.from(start, 'hex'), end: Buffer.from(end, 'hex') }
-    const stream = (rest: EngineRange): Promise<Part> =>
-      kind === 'raw' ? copyRaw(copy, rest) : baseTs === undefined ? copyAll(copy, rest) : copyChanges(copy, rest, baseTs)
-    const part = await (direct?.copy(copy, kind, range, baseTs, stream) ?? stream(range))
+    const stream = (rest: EngineRange): Promise<Part> => tasks.inCommand(() =>
+      kind === 'raw' ? copyRaw(copy, rest) : baseTs === undefined ? copyAll(copy, rest) : copyChanges(copy, rest, baseTs))
+    const part = await (access === undefined ? stream(range) : exportDirectly({ ...copy, access, sinceTs: baseTs }, kind, range, stream))
     // An empty range is quicker to read again than to record.
     if (part.files.length + part.digest.keys > 0) await folder.writeDocument(`parts/${name}`, part)
     return part
@@ -162,16 +163,6 @@ async function areIntact(folder: BackupFolder, files: readonly DataFile[]): Prom
     if (!isDamage(error)) throw error
     return false
   }
-}
-
-function leaderAt(regions: readonly LedRegion[], key: Uint8Array): number {
-  let [low, high] = [0, regions.length - 1]
-  while (low < high) {
-    const middle = (low + high) >> 1
-    if (compareBytes(key, regions[middle]!.endKey) < 0) high = middle
-    else low = middle + 1
-  }
-  return regions[low]?.storeId ?? 0
 }
 
 async function copyEtcdKeys(link: ClusterLink, folder: BackupFolder): Promise<DataFile[]> {

@@ -18,6 +18,8 @@ import type { BackupStorage } from './storage/api.js'
 export const formatVersion = 2
 /** A file is closed when its rows have this size. Backup and restore hold one file per task in memory. */
 export const fileBytes = 4 << 20
+/** The same for the files that stores write. Each costs several syncs, an ingest, and an entry in the manifest. */
+export const sstFileBytes = 16 << 20
 
 /** put, delete: transactional keys. raw: raw rows in their stored form. etcd: keys of PD's etcd store. */
 export type FileKind = 'put' | 'delete' | 'raw' | 'etcd'
@@ -36,6 +38,8 @@ export interface DataFile extends StoredFile {
   readonly values?: Omit<StoredFile, 'format'>
   readonly bytes: number
   readonly rows: number
+  /** Of an SST file of puts or raw rows: the sum of the hashes of its keys and values, which only stores compute. */
+  readonly rowSum?: number
   /** The file's first key, in hex. Except in an etcd file, all keys are in its space. */
   readonly firstKey: string
 }

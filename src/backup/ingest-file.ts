@@ -1,4 +1,4 @@
-/** Ingests the rows of one file into the regions that hold them. */
+/** Sends the rows of one file to the regions that hold them, where the stores cannot download it. */
 import { randomBytes } from 'node:crypto'
 import { KarstError } from '../client/errors.js'
 import { compareBytes, emptyBytes } from '../common/bytes.js'
@@ -8,6 +8,7 @@ import { PackedRows, rowHeaderBytes } from '../common/rows.js'
 import type { Route } from '../client/region-cache.js'
 import { tsZero } from '../common/ts-codec.js'
 import { readU32 } from '../common/u32.js'
+import { refusalCodeOf } from './cluster-link.js'
 import type { ClusterLink } from './cluster-link.js'
 import { BackupError } from './errors.js'
 import type { FileKind } from './format.js'
@@ -66,10 +67,11 @@ export async function ingestFile(ingest: Ingest, kind: FileKind, packed: PackedR
       untilMs = link.router.nowMs + link.timeoutMs
     } catch (error) {
       if (!(error instanceof KarstError)) throw error
+      const code = refusalCodeOf(error)
       // A store of an earlier release has no staged files. A resumed restore writes old versions under its own deletes, which an ingest
       // refuses once GC has passed them: it is safe here, because the deletes are written again.
-      if (error.code === 'Unsupported' || error.message.includes('GC would make')) return await writeThroughLog(ingest, kind, sorted, first)
-      if (!(error instanceof StartAgain || error.message.includes('write it again')) || link.router.nowMs >= untilMs) throw error
+      if (error.code === 'Unsupported' || code === 'UnderCollectedDelete') return await writeThroughLog(ingest, kind, sorted, first)
+      if (!(error instanceof StartAgain || code === 'FileNotStaged') || link.router.nowMs >= untilMs) throw error
       await link.router.sleep(50, undefined)
     }
   }

@@ -9,10 +9,11 @@ import { PdRefusedError, PdUnavailableError } from '../pd/api.js'
 import { backupFolders, chainOf } from './catalog.js'
 import type { Backup } from './catalog.js'
 import type { ClusterLink } from './cluster-link.js'
-import { compareTarget } from './compare.js'
+import { compareTarget, verifyFirstStep } from './compare.js'
 import type { Comparison } from './compare.js'
 import { contentsOf, firstKeyIn } from './contents.js'
 import type { Contents, FileSet } from './contents.js'
+import { ingestDirectly } from './direct-restore.js'
 import { BackupError } from './errors.js'
 import type { DataFile, Manifest } from './format.js'
 import { ingestFile } from './ingest-file.js'
@@ -22,6 +23,7 @@ import { restorePlacement } from './restore-placement.js'
 import { locationArguments, RestoreState } from './restore-state.js'
 import { dataRanges, dependsOnView, describeKey, describeSpace, prefixRange } from './spaces.js'
 import type { BackupStorage } from './storage/api.js'
+import { StoreAccess } from './store-access.js'
 import { Tasks } from './tasks.js'
 import type { WorkOptions } from './tasks.js'
 
@@ -30,6 +32,8 @@ export interface RestoreOptions extends WorkOptions {
   readonly name?: string | undefined
   /** Also restore placement rules and etcd keys. */
   readonly withMetadata: boolean
+  /** false: all rows pass through the command, and the stores learn neither the location nor its credentials. */
+  readonly isDirect?: boolean
   /** Reports the progress of comparing the target with the backup. `onProgress` reports that of writing. */
   readonly onCompareProgress?: WorkOptions['onProgress']
 }
@@ -46,7 +50,6 @@ export interface Restored {
   readonly warnings: readonly string[]
 }
 
-const usualReplicas = 3
 const noRows = PackedRows.of([])
 
 /**
@@ -99,6 +102,7 @@ class Restore {
   readonly #contents: Contents
   readonly #options: RestoreOptions
   readonly #state: RestoreState
+  #verified: ReadonlySet<DataFile> | undefined
   /** The restore's record, which `begin` sets. */
   record!: RestoreRecord
 
@@ -110,6 +114,7 @@ class Restore {
     this.#state = new RestoreState(link)
   }
 
+  get #comparing(): WorkOptions { return { ...this.#options, onProgress: this.#options.onCompareProgress } }
   get #firstTs(): Ts { return BigInt(this.record.firstTs) as Ts }
 
   /** Marks the target as unfinished. @returns whether it was marked for this backup before */
@@ -128,7 +133,7 @@ class Restore {
 
   async finish(isResumed: boolean): Promise<Pick<Restored, 'keys' | 'warnings'>> {
     const { withMetadata } = this.#options
-    const splitWarning = await this.#write(isResumed ? await this.#filesLeft() : () => true)
+    const writeWarnings = await this.#write(isResumed ? await this.#filesLeft() : () => true)
     const { foreign, lacking, keys, expired } = await this.#compare(true)
     if (foreign !== undefined || lacking !== undefined) {
       throw new BackupError('TargetMismatch', `the target was changed while it was being restored: ${
@@ -139,7 +144,8 @@ class Restore {
     const placementWarnings = withMetadata ? await restorePlacement(this.#link.pd, this.#backup.manifest.placement) : []
     await this.#state.clear()
     const expiryWarning = expired === 0 ? undefined : `${expired} of the backup's raw rows have expired`
-    return { keys: keys.txn + keys.raw, warnings: [splitWarning, expiryWarning, ...placementWarnings].filter(text => text !== undefined) }
+    const warnings = [...writeWarnings, expiryWarning, ...placementWarnings].filter(text => text !== undefined)
+    return { keys: keys.txn + keys.raw, warnings }
   }
 
   async #claim(firstTs: string): Promise<void> {
@@ -176,8 +182,7 @@ class Restore {
   }
 
   #compare(isFinal: boolean): Promise<Comparison> {
-    const options = { ...this.#options, onProgress: this.#options.onCompareProgress, firstTs: this.#firstTs, isFinal }
-    return compareTarget(this.#link, this.#contents, options)
+    return compareTarget(this.#link, this.#contents, { ...this.#comparing, firstTs: this.#firstTs, isFinal, verified: this.#verified })
   }
 
   /** Only the target's data tells what an interrupted restore has written, and what is still there. */
@@ -193,30 +198,35 @@ class Restore {
     return file => file.kind === 'delete' || incomplete.has(file)
   }
 
-  /** @returns a warning */
-  async #write(isWanted: (file: DataFile) => boolean): Promise<string | undefined> {
+  /** @returns warnings */
+  async #write(isWanted: (file: DataFile) => boolean): Promise<(string | undefined)[]> {
     const [link, { steps, raw }] = [this.#link, this.#contents]
     const stores = (await link.pd.getStores()).filter(({ state }) => state === 'up').length
     const warning = await presplit(link, stores, [...steps[0]!.files, ...raw.files])
     const sets = [...steps, raw].map(({ folder, files }) => ({ folder, files: files.filter(isWanted) }))
-    const tasks = new Tasks(this.#options, sets.reduce((sum, { files }) => sum + files.length, 0))
-    const lanes = Math.max(1, Math.min(this.#options.concurrency, Math.ceil(stores / usualReplicas)))
+    const isDirect = this.#options.isDirect !== false && sets.some(({ files }) => files.some(({ format }) => format === 'sst'))
+    const access = isDirect ? await StoreAccess.open(link, 'StageBackup', this.#backup.folder) : undefined
+    const tasks = new Tasks(this.#options, sets.reduce((sum, { files }) => sum + files.length, 0), access?.stores)
     for (const [step, { folder, files }] of sets.entries()) {
-      const ingest = { link, tasks, commitTs: this.#firstTs + BigInt(step) as Ts }
-      await tasks.run(interleaved(files, lanes), async file => {
-        const rows = await folder.readData(file)
-        await this.#state.confirm()
-        await ingestFile(ingest, file.kind, rows)
+      const commitTs = this.#firstTs + BigInt(step) as Ts
+      await tasks.run(interleaved(files, tasks.lanes), async file => {
+        if (access !== undefined) {
+          await this.#state.confirm()
+          if (await ingestDirectly({ link, access, folder }, file, commitTs)) return await tasks.paceStores(file.bytes)
+        }
+        await tasks.inCommand(async () => {
+          const rows = await folder.readData(file)
+          await this.#state.confirm()
+          await ingestFile({ link, tasks, commitTs }, file.kind, rows)
+        })
       })
+      if (step === 0 && steps.length > 1) this.#verified = await verifyFirstStep(link, this.#contents, this.#comparing, this.#firstTs)
     }
-    return warning
+    return [warning, ...access?.warnings ?? []]
   }
 }
 
-/**
- * Orders files as `lanes` ascending runs that advance together, in different regions. Use no more lanes than it takes to reach all stores:
- * a store that receives several runs gets overlapping table files, which it has to compact again and again.
- */
+/** Orders files as `lanes` ascending runs that advance together. They are in different regions, because each ingests one file at a time. */
 function interleaved(files: readonly DataFile[], lanes: number): DataFile[] {
   const laneLength = Math.ceil(files.length / lanes)
   return [...files.entries()].sort(([left], [right]) => left % laneLength - right % laneLength).map(([, file]) => file)

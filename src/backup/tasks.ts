@@ -2,8 +2,12 @@ import { setTimeout as sleep } from 'node:timers/promises'
 
 export interface WorkOptions {
   readonly concurrency: number
+  /** If set, up to this many tasks for each store run while stores do the work. `concurrency` then limits only the command's own. */
+  readonly tasksPerStore?: number | undefined
   /** The rate limit in bytes of uncompressed rows, over all tasks. 0: no limit. */
   readonly bytesPerSecond: number
+  /** The rate limit leaves out the rows that stores read or write themselves. */
+  readonly isRateOfCommand?: boolean
   readonly onProgress?: ((progress: Progress) => void) | undefined
   /** Stops the work after the requests in flight. It can be resumed. */
   readonly signal?: AbortSignal
@@ -28,11 +32,17 @@ const idlest = (queues: readonly Queue[]): Queue | undefined => queues.filter(({
 export class Tasks {
   readonly #options: WorkOptions
   readonly #progress: { done: number; total: number; bytes: number }
+  /** The number of tasks that run at a time. */
+  readonly lanes: number
+  readonly #waiting: (() => void)[] = []
+  #inCommand = 0
   #nextMs = 0
   #failure: { readonly error: unknown } | undefined
 
-  constructor(options: WorkOptions, total: number) {
+  /** @param stores  the number of stores that do the work, if they do */
+  constructor(options: WorkOptions, total: number, stores = 0) {
     this.#options = options
+    this.lanes = Math.max(options.concurrency, (options.tasksPerStore ?? 0) * stores)
     this.#progress = { done: 0, total, bytes: 0 }
   }
 
@@ -45,7 +55,7 @@ export class Tasks {
   ): Promise<Value[]> {
     const values = new Array<Value>(items.length)
     const queues = queuesOf(items.map(storeOf))
-    await Promise.all(Array.from({ length: this.#options.concurrency }, async () => {
+    await Promise.all(Array.from({ length: this.lanes }, async () => {
       try {
         for (let queue; (queue = idlest(queues)) !== undefined; queue.running--) {
           const index = queue.waiting.pop()!
@@ -61,6 +71,27 @@ export class Tasks {
     }))
     if (this.#failure !== undefined) throw this.#failure.error
     return values
+  }
+
+  /** Runs the part of a task that holds rows in the command's memory. */
+  async inCommand<Value>(work: () => Promise<Value>): Promise<Value> {
+    if (this.#inCommand < this.#options.concurrency) this.#inCommand++
+    else await new Promise<void>(resolve => { this.#waiting.push(resolve) })
+    try {
+      await this.pace(0)
+      return await work()
+    } finally {
+      const next = this.#waiting.shift()
+      if (next === undefined) this.#inCommand--
+      else next()
+    }
+  }
+
+  /** Like `pace`, for bytes that stores have moved. */
+  paceStores(bytes: number): Promise<void> {
+    if (this.#options.isRateOfCommand !== true) return this.pace(bytes)
+    this.#progress.bytes += bytes
+    return this.pace(0)
   }
 
   /** Counts bytes that were moved, and waits until the rate allows more. */

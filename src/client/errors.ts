@@ -65,7 +65,7 @@ export class LimitExceededError extends KarstError {
 /** An argument is invalid. Nothing was written. */
 export class InvalidArgumentError extends KarstError {
   override readonly name = 'InvalidArgumentError'
-  constructor(reason: string) { super('InvalidArgument', reason) }
+  constructor(reason: string, options?: ErrorOptions) { super('InvalidArgument', reason, options) }
 }
 
 /** A write to several regions was applied in some of them, and definitely not in the others. `cause` is the first failure. */

@@ -364,7 +364,7 @@ export class RegionCall<N extends RpcName> {
 function errorOf(error: RequestError, timeoutMs: number, obstacle: string): KarstError {
   switch (error.kind) {
     case 'LimitExceeded': return new LimitExceededError(error.limit, error.actual, error.max)
-    case 'InvalidArgument': return new InvalidArgumentError(error.reason)
+    case 'InvalidArgument': return new InvalidArgumentError(error.reason, error.code && { cause: error.code })
     case 'ClusterIdMismatch': return new ClusterMismatchError(error.requested, error.actual)
     case 'DeadlineExceeded': return new TimeoutError(timeoutMs, obstacle)
     case 'Unimplemented': return new UnsupportedError(error.what)

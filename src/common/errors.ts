@@ -35,10 +35,16 @@ export interface UndeterminedError {
   readonly reason: string
 }
 
+/**
+ * The invalid arguments that a program can react to. `FileNotStaged`: the store lacks a file that it was to ingest. `UnderCollectedDelete`:
+ * a version to ingest lies under a Delete record that GC may have collected.
+ */
+export type RefusalCode = 'FileNotStaged' | 'UnderCollectedDelete'
+
 /** The request itself is invalid, and a retry will not help. `limit` names the limit that was exceeded. */
 export type RequestError =
   | { readonly kind: 'LimitExceeded'; readonly limit: string; readonly actual: number; readonly max: number }
-  | { readonly kind: 'InvalidArgument'; readonly reason: string }
+  | { readonly kind: 'InvalidArgument'; readonly reason: string; readonly code?: RefusalCode }
   | { readonly kind: 'ClusterIdMismatch'; readonly requested: string; readonly actual: string }
   | { readonly kind: 'DeadlineExceeded' }
   | { readonly kind: 'Unimplemented'; readonly what: string }

@@ -3,6 +3,7 @@ import type { LogIndex, RegionId, Term, Ts } from '../common/ids.js'
 import type { PackedKeys } from '../common/packed-keys.js'
 import type { Result } from '../common/result.js'
 import type { PackedRows, Row } from '../common/rows.js'
+import type { BackupFile, StagedRowRules, WriteBatches, WrittenRows } from '../common/staged-rows.js'
 import type { TikvFile, TikvRange } from '../common/tikv-file.js'
 import type { Entry, HardState } from '../raft/types.js'
 
@@ -226,12 +227,18 @@ export interface StagedFile {
 
 /** Writes a staged file on a background thread. After a failure all later calls fail. End it with `seal` or `discard`. */
 export interface StagedFileWriter {
-  /** A path for the input of `convert`, which the engine deletes. Undefined for the in-memory engine. */
+  /** A path for the input of `convert`, which the engine deletes. Undefined for the in-memory engine, which only has `add`. */
   readonly scratchPath: string | undefined
+  /** Likewise, for the long values of `addBackup`. */
+  readonly valuesScratchPath: string | undefined
   /** @param batch  copied and validated: puts in CF default, deletes in CF default and puts in CF write, each kind ascending */
   add(batch: Uint8Array, done: FileDone<undefined>): void
   /** Adds the rows of the SST file at `scratchPath`. */
   convert(file: TikvFile, bytesMax: number, done: FileDone<TikvRange>): void
+  /** The result includes the size of the file so far, as packed records. */
+  addBatches(input: WriteBatches, rules: StagedRowRules, done: FileDone<WrittenRows & { readonly fileBytes: number }>): void
+  /** Adds rows of the SST files at the scratch paths. The result is their first engine key beyond the range, if there is one. */
+  addBackup(file: BackupFile, rules: StagedRowRules, bytesMax: number, done: FileDone<Uint8Array | undefined>): void
   /** The file is durable when `done` runs. */
   seal(label: Uint8Array, done: FileDone<StagedFile>): void
   discard(): void

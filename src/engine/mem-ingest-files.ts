@@ -33,13 +33,16 @@ export class MemIngestFiles implements IngestFiles {
   create(): StagedFileWriter {
     const kinds: BatchRecord[][] = [[], [], []]
     let problem: string | undefined
+    const refuse = (done: FileDone<never>): void => { this.#queue(done, () => invalid('an in-memory store cannot convert files')) }
     return {
-      scratchPath: undefined,
+      scratchPath: undefined, valuesScratchPath: undefined,
       add: (batch, done) => {
         const own = copyBytes(batch)
         this.#queue(done, () => (problem ??= take(kinds, own)) === undefined ? ok(undefined) : invalid(problem!))
       },
-      convert: (_file, _bytesMax, done) => { this.#queue(done, () => invalid('an in-memory store cannot read SST files')) },
+      convert: (_file, _bytesMax, done) => { refuse(done) },
+      addBatches: (_input, _rules, done) => { refuse(done) },
+      addBackup: (_file, _rules, _bytesMax, done) => { refuse(done) },
       seal: (label, done) => {
         this.#queue(done, () => {
           if (problem !== undefined) return invalid(problem)

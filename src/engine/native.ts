@@ -37,7 +37,7 @@ export interface Addon {
   scanColumns(engine: number, snapshot: number, read: Uint8Array, columns: Uint8Array, ranges: Uint8Array, previous: Uint8Array,
     rowsMax: number, blocks: Uint8Array, heap: Uint8Array, cancelled: Uint8Array, cache: number, region: number, index: number): Uint8Array
   countVersions(engine: number, snapshot: number, start: Uint8Array, end: Uint8Array): number
-  exportOpen(layout: number, compression: number, level: number, isNative: number, timestamps: Uint8Array, nowSeconds: number,
+  exportOpen(layout: number, compression: number, level: number, flags: number, timestamps: Uint8Array, nowSeconds: number,
     bytesMax: number): object
   exportStep(handle: object, path: string, snapshot: number, start: Uint8Array, end: Uint8Array, stepBytes: number,
     isLast: number): Promise<Buffer[]>

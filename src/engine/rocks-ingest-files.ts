@@ -8,6 +8,7 @@ import type { Ts } from '../common/ids.js'
 import { parseJson } from '../common/json.js'
 import { afterKey } from '../common/key-range.js'
 import { err, ok } from '../common/result.js'
+import type { StagedRowRules } from '../common/staged-rows.js'
 import { tikvFormats } from '../common/tikv-file.js'
 import type { FileDone, IngestFiles, StagedFile, StagedFileWriter } from './api.js'
 import { addon as wholeAddon, storageError } from './native.js'
@@ -21,11 +22,11 @@ const addon = wholeAddon as unknown as {
 }
 
 /** Mirrors Job::Kind in native/ingest/ingest_binding.cc. */
-const Job = { Add: 0, Convert: 1, Seal: 2, Discard: 3, Read: 4, Ingest: 5 } as const
+const Job = { Add: 0, Convert: 1, Seal: 2, Discard: 3, Read: 4, Ingest: 5, AddBatches: 6, AddBackup: 7 } as const
 const Thread = { Ingest: 0, Read: 1, FirstWriter: 2 } as const
 const writerThreads = 2
 /** Matches the names of staged files: the file's number, then a suffix for its description, a part or a download. */
-const ownName = /^(\d+)(\.json|-\d-\d+|\.download)$/
+const ownName = /^(\d+)(\.json|-\d-\d+|(\.values)?\.download)$/
 
 /** The contents of `N.json`. Byte strings are in hex, and timestamps decimal. */
 interface Description {
@@ -47,6 +48,8 @@ interface DiskFile extends StagedFile {
 
 const numbers = (...values: readonly (number | bigint | boolean)[]): Uint8Array =>
   new Uint8Array(BigUint64Array.from(values, value => BigInt(value)).buffer)
+const withRules = (rules: StagedRowRules, ...more: readonly (number | bigint | boolean)[]): Uint8Array =>
+  numbers(rules.keyBytesMax, rules.valueBytesMax, rules.hasKilobyteValues, ...more)
 const partField = ({ kind, path }: DiskFile['parts'][number]): Uint8Array => concatBytes(Uint8Array.of(kind), utf8(path))
 
 /** The staged files of one RocksEngine, in its folder `ingest`. A file exists once its description is durable (native/LAYOUT.md). */
@@ -81,12 +84,12 @@ export class RocksIngestFiles implements IngestFiles {
   create(): StagedFileWriter {
     const stem = join(this.#folder, String(++this.#lastFile))
     const thread = Thread.FirstWriter + this.#lastFile % writerThreads
-    const scratchPath = `${stem}.download`
+    const [scratchPath, valuesScratchPath] = [`${stem}.download`, `${stem}.values.download`]
     const run = (kind: number, fields: readonly Uint8Array[], done: FileDone<Uint8Array[]>): void => {
       this.#run(thread, kind, [utf8(stem), ...fields], done)
     }
     return {
-      scratchPath,
+      scratchPath, valuesScratchPath,
       add: (batch, done) => { run(Job.Add, [batch], result => { done(result.ok ? ok(undefined) : result) }) },
       convert: (file, bytesMax, done) => {
         const { format, hasPlainKeys, isEndExclusive, newTs, keyBytesMax, valueBytesMax } = file
@@ -98,10 +101,24 @@ export class RocksIngestFiles implements IngestFiles {
           done(result.ok ? ok({ start: result.value[0]!, end: result.value[1]! }) : result)
         })
       },
+      addBatches: ({ batches, layout }, rules, done) => {
+        run(Job.AddBatches, [withRules(rules, layout.isEncoded), layout.prefix, ...batches], result => {
+          if (!result.ok) return done(result)
+          const [rows, bytes, fileBytes] = new BigUint64Array(result.value[0]!.buffer)
+          done(ok({ rows: Number(rows), bytes: Number(bytes), fileBytes: Number(fileBytes) }))
+        })
+      },
+      addBackup: ({ hasValues, commitTs, start, end }, rules, bytesMax, done) => {
+        const paths = [scratchPath, hasValues ? valuesScratchPath : '']
+        run(Job.AddBackup, [withRules(rules, commitTs, bytesMax), ...paths.map(utf8), start, end], result => {
+          removeAll([scratchPath, valuesScratchPath])
+          done(result.ok ? ok(result.value.find(key => key.length > 0)) : result)
+        })
+      },
       seal: (label, done) => {
         run(Job.Seal, [], result => { if (result.ok) this.#describe(stem, descriptionOf(label, result.value), done); else done(result) })
       },
-      discard: () => { run(Job.Discard, [], () => { removeAll([scratchPath]) }) },
+      discard: () => { run(Job.Discard, [], () => { removeAll([scratchPath, valuesScratchPath]) }) },
     }
   }
 

@@ -1,7 +1,7 @@
 /** Builds and reads backup files in the addon (native/export). docs/design/export.md describes them. */
 import type { Ts } from '../common/ids.js'
 import type { EngineRange } from '../common/key-codec.js'
-import { tsBytes, writeTs } from '../common/ts-codec.js'
+import { tsBytes, tsZero, writeTs } from '../common/ts-codec.js'
 import type { SharedSnapshot } from './api.js'
 import { addon, storageError } from './native.js'
 
@@ -26,6 +26,8 @@ export interface FileSetSpec extends FileFormat {
   readonly ts: Ts
   /** Only changes after this timestamp are exported, deletes included. 0: all rows are. */
   readonly sinceTs: Ts
+  /** If set, no file is built, and the digest of the rows covers only the puts that were committed at this timestamp. */
+  readonly digestTs?: Ts | undefined
   /** Raw rows that have expired by then are left out. */
   readonly nowMs: number
   /** The set is full when its keys and values have this size. */
@@ -47,7 +49,7 @@ export interface BuiltFile {
 export interface BuiltSet {
   /** None of them is empty. */
   readonly files: readonly BuiltFile[]
-  /** Digests of the transactional keys that exist at `ts` and at `sinceTs` (backup/key-digest.ts). */
+  /** Digests of the transactional keys that exist at `ts` and at `sinceTs` (backup/key-digest.ts), and of the puts or raw rows. */
   readonly digests: readonly { readonly keys: number; readonly sum: number }[]
 }
 
@@ -73,11 +75,12 @@ async function called(call: () => Promise<Buffer[]>): Promise<Buffer[]> {
 export class FileSetBuilder {
   readonly #handle: object
 
-  constructor({ layout, compression, level, isNative, ts, sinceTs, nowMs, bytesMax }: FileSetSpec) {
-    const timestamps = new Uint8Array(2 * tsBytes)
-    writeTs(timestamps, writeTs(timestamps, 0, ts), sinceTs)
+  constructor({ layout, compression, level, isNative, ts, sinceTs, digestTs, nowMs, bytesMax }: FileSetSpec) {
+    const timestamps = new Uint8Array(3 * tsBytes)
+    for (const [at, one] of [ts, sinceTs, digestTs ?? tsZero].entries()) writeTs(timestamps, at * tsBytes, one)
+    const flags = (isNative ? 1 : 0) | (digestTs === undefined ? 0 : 2)
     this.#handle = addon.exportOpen(
-      layouts.indexOf(layout), compressions.indexOf(compression), level, Number(isNative), timestamps, Math.floor(nowMs / 1_000), bytesMax)
+      layouts.indexOf(layout), compressions.indexOf(compression), level, flags, timestamps, Math.floor(nowMs / 1_000), bytesMax)
   }
 
   /** Reads about `stepBytes` on another thread. One step may run at a time. @throws StorageError */
@@ -85,7 +88,7 @@ export class FileSetBuilder {
     const [read, resume, digests, firstPut, firstDelete, ...rest] =
       await called(() => addon.exportStep(this.#handle, path, id, start, end, stepBytes, Number(isLast)))
     const built = digests && {
-      digests: [0, 2].map(at => ({ keys: numberAt(digests, at), sum: numberAt(digests, at + 1) })),
+      digests: [0, 2, 4].map(at => ({ keys: numberAt(digests, at), sum: numberAt(digests, at + 1) })),
       files: (['default', 'write', 'deletes'] as const).map((part, at) => {
         const [counts, bytes] = [rest[2 * at]!, rest[2 * at + 1]!]
         const firstKey = part === 'deletes' ? firstDelete! : firstPut!

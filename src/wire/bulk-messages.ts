@@ -29,6 +29,20 @@ export interface ExportRange {
   readonly resolvedLocks: readonly Ts[]
   /** A file is finished when its rows reach this size. */
   readonly fileBytes: number
+  /** Without a target: only the puts that were committed at this timestamp count in the digest of the rows. */
+  readonly commitTs: Ts
+}
+
+export interface BackupRange {
+  readonly context: RequestContext
+  readonly fileId: Uint8Array
+  /** An SST file that Export has written, and the file of its long values if it has one. */
+  readonly files: readonly { readonly sha256: Uint8Array; readonly storedBytes: number }[]
+  /** 0: the rows are raw. */
+  readonly commitTs: Ts
+  /** The rows to stage. An empty end is open. */
+  readonly start: Uint8Array
+  readonly end: Uint8Array
 }
 
 export interface ExportedFile {
@@ -53,8 +67,10 @@ export interface BulkRequests extends IngestRequests {
   RawIngest: { readonly context: RequestContext; readonly rows: PackedRows }
   /** One page of the live raw rows in [start, end), of any keyspace. An empty end means the end of the region. */
   RawExport: { readonly context: RequestContext; readonly start: Uint8Array; readonly end: Uint8Array }
-  /** Writes the next SST files of a range. Without a range it checks the target, and without that only whether the store can export. */
+  /** Writes the next SST files of a range. Without a range it checks the target, and without a target it only computes digests. */
   Export: { readonly target: ExportTarget | undefined; readonly range: ExportRange | undefined }
+  /** Stages rows of a backup for IngestFiles. Without a range it checks the target, and without that only whether the store can. */
+  StageBackup: { readonly target: ExportTarget | undefined; readonly range: BackupRange | undefined }
   /** A page of the keys of PD's etcd store that a backup keeps. The last page is empty. */
   PdExport: { readonly after: Uint8Array }
   /** Puts etcd keys, and makes the leader move its timestamps above `afterTs`. A new leader may not know of that: check with Tso. */
@@ -69,12 +85,14 @@ export interface BulkResponses extends IngestResponses {
   Export: {
     readonly errors: readonly KeyError[]
     readonly files: readonly ExportedFile[]
-    /** Digests of the transactional keys that exist at `ts` and at `sinceTs`. */
+    /** Digests of the transactional keys that exist at `ts` and at `sinceTs`, and of the keys and values of the puts or raw rows. */
     readonly digests: readonly { readonly keys: number; readonly sum: number }[]
     readonly resume: Uint8Array | undefined
     /** Why the store cannot use the target. Empty: it can. */
     readonly failure: string
   }
+  /** `resume`: the files' first key at or above `end`. `failure`: why the store cannot use the target or the files, or empty. */
+  StageBackup: { readonly isEmpty: boolean; readonly resume: Uint8Array | undefined; readonly failure: string }
   PdExport: { readonly rows: PackedRows }
   PdIngest: { readonly kind?: undefined }
 }

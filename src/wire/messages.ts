@@ -480,7 +480,7 @@ export const FrameKind = {
   SplitRegion: 32, TransferLeader: 33, ListPeers: 34, SnapshotBegin: 40, SnapshotChunk: 41, SnapshotEnd: 42, WarmLog: 43, SurveyStore: 48,
   CompactRange: 39, Configure: 99, DelegateSnapshot: 47,
   CheckRegion: 35, GetDigest: 36, SurveyReplicas: 37, Salvage: 38, StoreVitals: 49, KvIngest: 44, RawIngest: 45, RawExport: 46,
-  PdExport: 54, PdIngest: 55, Export: 56,
+  PdExport: 54, PdIngest: 55, Export: 56, StageBackup: 31,
   PollOperators: 57, GetScheduling: 58, ChangeScheduling: 59, GetOperators: 60, Explain: 61, ScatterRegions: 62, GetHotRegions: 63,
   GetMembers: 64, IsBootstrapped: 65, Bootstrap: 66, AllocId: 67, PutStore: 68, GetStores: 69, StoreHeartbeat: 70,
   RegionHeartbeat: 71, AskSplit: 72, ReportSplit: 73, GetRegion: 74, GetPreviousRegion: 75, GetRegionById: 76,

@@ -1,6 +1,6 @@
 import { unreachable } from '../common/assert.js'
 import { emptyBytes } from '../common/bytes.js'
-import type { ServerError } from '../common/errors.js'
+import type { RefusalCode, ServerError } from '../common/errors.js'
 import type { PeerId, RegionId, StoreId, Ts } from '../common/ids.js'
 import { BodyDamage } from './body-reader.js'
 import type { FlatOperator, FlatServerError } from './generated/codec.js'
@@ -15,7 +15,7 @@ const noError: Omit<FlatServerError, 'kind'> = {
   reason: undefined, backoffMs: undefined, requestStoreId: undefined, actualStoreId: undefined, entryBytes: undefined,
   limitBytes: undefined, requestPeerId: undefined, storePeerId: undefined, storeIds: undefined, limit: undefined,
   actual: undefined, max: undefined, requested: undefined, what: undefined, actualValue: undefined,
-  peerId: undefined, safeTs: undefined, flashbackStartTs: undefined, version: undefined, keys: undefined,
+  peerId: undefined, safeTs: undefined, flashbackStartTs: undefined, version: undefined, keys: undefined, code: undefined,
 }
 
 export function flattenServerError(error: ServerError): FlatServerError {
@@ -53,8 +53,8 @@ export function restoreServerError(flat: FlatServerError): ServerError {
     case 'DataIsNotReady': return { kind, regionId, peerId: (flat.peerId ?? 0) as PeerId, safeTs: (flat.safeTs ?? 0n) as Ts }
     case 'FlashbackInProgress': return { kind, regionId, flashbackStartTs: (flat.flashbackStartTs ?? 0n) as Ts }
     case 'BucketVersionNotMatch': return { kind, version: flat.version ?? 0, keys: flat.keys ?? [] }
+    case 'InvalidArgument': return flat.code === undefined ? { kind, reason } : { kind, reason, code: flat.code as RefusalCode }
     case 'Undetermined':
-    case 'InvalidArgument':
     case 'PermissionDenied':
     case 'OtherRegionError':
     case 'OtherFailure': return { kind, reason }

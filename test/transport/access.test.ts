@@ -24,7 +24,7 @@ const peersOnly: readonly RpcName[] = [
   'PollOperators',
 ]
 const adminsOnly: readonly RpcName[] =
-  ['KvIngest', 'RawIngest', 'StageRows', 'IngestFiles', 'Export', 'PdExport', 'PdIngest',
+  ['KvIngest', 'RawIngest', 'StageRows', 'IngestFiles', 'Export', 'StageBackup', 'PdExport', 'PdIngest',
     'AddOperator', 'SetPlacement', 'SetStoreLabels', 'ReplaceMember', 'AddMember', 'RemoveMember', 'TransferPdLeader', 'SetLeaderPriority',
     'ChangeScheduling', 'PutStore',
     'CompactRange', 'Configure']

@@ -21,8 +21,8 @@ interface Options extends LinkOptions {
   readonly json?: true
   readonly s3Endpoint?: string
   readonly s3Region?: string
-  readonly concurrency: number
-  readonly rate: number
+  readonly concurrency?: number
+  readonly rate?: number
   readonly incremental?: true
   readonly hold?: number
   readonly metadata: boolean
@@ -32,6 +32,8 @@ interface Options extends LinkOptions {
 }
 
 type Action = (storage: BackupStorage, options: Options, name: string | undefined) => Promise<void>
+
+const defaults = { concurrency: 4, tasksPerStore: 2, createRate: '128MiB' } as const
 
 const help = `
 A location is a directory or s3://BUCKET/PREFIX, and holds the backups of one cluster. S3 credentials are found as by the AWS
@@ -61,24 +63,25 @@ export function register(program: Command): void {
       .argParser(durationOption).default(60_000, '60s'))
     .action((...args: unknown[]) => run(action, args.at(-1) as Command))
   const named = (command: Command): Command => command.argument('[name]', 'as `list` shows it (default: the newest finished backup)')
-  const paced = (command: Command, rate: string): Command => command
-    .option('--concurrency <count>', 'regions or files to work on at a time', integerOption(1, 64), 4)
-    .addOption(new Option('--rate <size>', 'uncompressed bytes per second; 0: no limit').argParser(rateOption)
-      .default(rateOption(rate), rate))
+  const paced = (command: Command, rate = 'no limit'): Command => command
+    .option('--concurrency <count>', `regions or files to work on at a time (default: ${defaults.concurrency}, and `
+      + `${defaults.tasksPerStore} for each store where stores do the work)`, integerOption(1, 64))
+    .option('--rate <size>', `uncompressed bytes per second; 0: no limit (default: ${rate})`, rateOption)
+  const direct = (command: Command): Command =>
+    command.option('--no-direct', 'pass all rows through this command, and send the stores neither the location nor its credentials')
   const connected = (command: Command): Command => command
     .addOption(new Option('--pd <addresses>', 'PD client addresses (host:port, comma-separated)').argParser(addressesOption)
       .default(['127.0.0.1:2379'], '127.0.0.1:2379'))
     .option('--cluster-secret-file <path>', 'the nodes\' cluster secret; required without TLS unless all nodes are reached over loopback')
 
-  connected(paced(add('create', 'back up a running cluster', create), '128MiB'))
+  direct(connected(paced(add('create', 'back up a running cluster', create), `${defaults.createRate} for rows that the command reads`)))
     .option('--incremental', 'copy only the transactional changes since the newest backup, and all raw data')
     .option('--hold <duration>', 'hold GC for this long, so that the next backup can be incremental', durationOption)
-    .option('--no-direct', 'pass all rows through this command, and send the stores neither the location nor its credentials')
   add('list', 'list the backups of a location', list)
-  paced(named(add('verify', 'check every file of a backup and of those that it builds on', verify)), '0')
-  connected(paced(named(add('restore', 'restore a backup into an empty cluster', restore)), '0'))
+  paced(named(add('verify', 'check every file of a backup and of those that it builds on', verify)))
+  direct(connected(paced(named(add('restore', 'restore a backup into an empty cluster', restore)))))
     .option('--no-metadata', 'leave out placement rules and etcd keys')
-  connected(paced(add('abandon', 'end an unfinished restore, and delete the rows that it has written', abandon), '0'))
+  connected(paced(add('abandon', 'end an unfinished restore, and delete the rows that it has written', abandon)))
     .option('--force', 'delete all rows of the backup\'s keyspaces, even if clients have written some of them')
     .addOption(new Option('--keep-data', 'delete nothing, and accept the incomplete data; the location is not read').conflicts('force'))
 }
@@ -96,15 +99,18 @@ async function run(action: Action, command: Command): Promise<void> {
 
 type Work<T> = (options: WorkOptions & { readonly onProgress: OnProgress }) => Promise<T>
 
-const working = <T>(unit: string, { concurrency, rate }: Options, work: Work<T>): Promise<T> =>
-  withProgressBar(unit, onProgress => work({ concurrency, bytesPerSecond: rate, onProgress }))
+const working = <T>(unit: string, { concurrency, rate }: Options, work: Work<T>, usualRate = '0'): Promise<T> =>
+  withProgressBar(unit, onProgress => work({
+    concurrency: concurrency ?? defaults.concurrency, tasksPerStore: concurrency === undefined ? defaults.tasksPerStore : undefined,
+    bytesPerSecond: rate ?? rateOption(usualRate), isRateOfCommand: rate === undefined, onProgress,
+  }))
 
 const create: Action = async (storage, options) => {
   const settings = {
     isIncremental: options.incremental === true, holdMs: options.hold ?? 0, karstVersion: karstVersion(), isDirect: options.direct,
   }
   const created = await withLink(options, link =>
-    working('ranges', options, work => createBackup(link, storage, { ...work, ...settings })))
+    working('ranges', options, work => createBackup(link, storage, { ...work, ...settings }), defaults.createRate))
   if (options.json) return printJson(created)
   const { name, base, rows, bytes = 0, storedBytes = 0, isResumed } = created
   const what = `${isResumed ? 'resumed and finished' : 'created'} ${base === undefined ? 'full' : 'incremental'} backup ${name}`
@@ -137,7 +143,8 @@ const verify: Action = async (storage, options, name) => {
 
 const restore: Action = async (storage, options, name) => {
   const restored = await withLink(options, link => working('files', options, work => restoreBackup(link, storage, {
-    ...work, name, withMetadata: options.metadata, onCompareProgress: progress => { work.onProgress(progress, 'files compared') },
+    ...work, name, withMetadata: options.metadata, isDirect: options.direct,
+    onCompareProgress: progress => { work.onProgress(progress, 'files compared') },
   })))
   if (options.json) return printJson(restored)
   const { rows, bytes, keys, isResumed, warnings } = restored

@@ -5,6 +5,8 @@ export interface DownloadOptions {
   readonly signal: AbortSignal
   /** A longer file fails the download. */
   readonly bytesMax: number
+  /** A file with another SHA-256 fails the download. */
+  readonly sha256?: Uint8Array
   /** Awaited for each chunk, to limit the rate. */
   readonly pace?: (bytes: number) => Promise<void> | undefined
 }

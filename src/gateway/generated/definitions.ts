@@ -119,7 +119,7 @@ export const definitions: object = { "nested": {
   } }
  } },
  "import_sstpb": { "nested": {
-  "ImportSST": {"methods":{"Write":{"requestType":"WriteRequest","requestStream":true,"responseType":"WriteResponse"},"RawWrite":{"requestType":"RawWriteRequest","requestStream":true,"responseType":"WriteResponse"},"Download":{"requestType":"DownloadRequest","responseType":"DownloadResponse"},"SetDownloadSpeedLimit":{"requestType":"SetDownloadSpeedLimitRequest","responseType":"Empty"},"Ingest":{"requestType":"IngestRequest","responseType":"IngestResponse"},"MultiIngest":{"requestType":"MultiIngestRequest","responseType":"IngestResponse"},"DuplicateDetect":{"requestType":"DuplicateDetectRequest","responseType":"DuplicateDetectResponse","responseStream":true},"SwitchMode":{"requestType":"Empty","responseType":"Empty"},"GetMode":{"requestType":"Empty","responseType":"Empty"},"Compact":{"requestType":"Empty","responseType":"Empty"}}},
+  "ImportSST": {"methods":{"Write":{"requestType":"EncodedWriteRequest","requestStream":true,"responseType":"WriteResponse"},"RawWrite":{"requestType":"RawWriteRequest","requestStream":true,"responseType":"WriteResponse"},"Download":{"requestType":"DownloadRequest","responseType":"DownloadResponse"},"SetDownloadSpeedLimit":{"requestType":"SetDownloadSpeedLimitRequest","responseType":"Empty"},"Ingest":{"requestType":"IngestRequest","responseType":"IngestResponse"},"MultiIngest":{"requestType":"MultiIngestRequest","responseType":"IngestResponse"},"DuplicateDetect":{"requestType":"DuplicateDetectRequest","responseType":"DuplicateDetectResponse","responseStream":true},"SwitchMode":{"requestType":"Empty","responseType":"Empty"},"GetMode":{"requestType":"Empty","responseType":"Empty"},"Compact":{"requestType":"Empty","responseType":"Empty"}}},
   "Empty": {"fields":{}},
   "Error": {"fields":{"message":{"type":"string","id":1}}},
   "Range": {"fields":{"start":{"type":"bytes","id":1},"end":{"type":"bytes","id":2}}},
@@ -127,6 +127,7 @@ export const definitions: object = { "nested": {
   "Pair": {"fields":{"key":{"type":"bytes","id":1},"value":{"type":"bytes","id":2},"op":{"type":"uint32","id":3}}},
   "WriteBatch": {"fields":{"commitTs":{"type":"uint64","id":1},"pairs":{"rule":"repeated","type":"Pair","id":2}}},
   "WriteRequest": {"fields":{"meta":{"type":"SSTMeta","id":1},"batch":{"type":"WriteBatch","id":2}}},
+  "EncodedWriteRequest": {"fields":{"meta":{"type":"SSTMeta","id":1},"batch":{"type":"bytes","id":2}}},
   "WriteResponse": {"fields":{"error":{"type":"Error","id":1},"metas":{"rule":"repeated","type":"SSTMeta","id":2}}},
   "RawWriteBatch": {"fields":{"ttl":{"type":"uint64","id":1},"pairs":{"rule":"repeated","type":"Pair","id":2}}},
   "RawWriteRequest": {"fields":{"meta":{"type":"SSTMeta","id":1},"batch":{"type":"RawWriteBatch","id":2}}},

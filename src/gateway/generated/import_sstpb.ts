@@ -5,7 +5,7 @@ import type * as kvrpcpb from './kvrpcpb.js'
 import type * as metapb from './metapb.js'
 
 export interface ImportSSTService {
-  Write: { readonly request: WriteRequest; readonly response: WriteResponse; readonly kind: 'clientStream' }
+  Write: { readonly request: EncodedWriteRequest; readonly response: WriteResponse; readonly kind: 'clientStream' }
   RawWrite: { readonly request: RawWriteRequest; readonly response: WriteResponse; readonly kind: 'clientStream' }
   Download: { readonly request: DownloadRequest; readonly response: DownloadResponse; readonly kind: 'unary' }
   SetDownloadSpeedLimit: { readonly request: SetDownloadSpeedLimitRequest; readonly response: Empty; readonly kind: 'unary' }
@@ -57,6 +57,11 @@ export interface WriteBatch {
 export interface WriteRequest {
   readonly meta: SSTMeta | undefined
   readonly batch: WriteBatch | undefined
+}
+
+export interface EncodedWriteRequest {
+  readonly meta: SSTMeta | undefined
+  readonly batch: Uint8Array
 }
 
 export interface WriteResponse {

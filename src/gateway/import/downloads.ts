@@ -2,6 +2,7 @@
 import { emptyBytes } from '../../common/bytes.js'
 import type { Env } from '../../common/env.js'
 import { ExternalStorageError } from '../../common/external-storage.js'
+import { stagedRowLimits } from '../../common/staged-rows.js'
 import type { TikvFile } from '../../common/tikv-file.js'
 import type { RequestContext } from '../../wire/messages.js'
 import { openBackend, refuseCipher } from '../backup/locations.js'
@@ -13,9 +14,8 @@ import type { Caller } from '../grpc/call.js'
 import type { Sent } from '../grpc/proto-codec.js'
 import { refuse, Refused } from '../kv/region-errors.js'
 import type { StoreCalls } from '../kv/store-calls.js'
-import { keyBytesMax, valueBytesMax } from './staged-stream.js'
-import { exhausted, stagingFailure, stagingOf } from './staging.js'
-import type { Done, ImportPorts, Upload } from './staging.js'
+import { awaited, exhausted, stagingFailure, stagingOf } from './staging.js'
+import type { ImportPorts, Upload } from './staging.js'
 
 const runningMax = 8
 /** BR sends up to 128 at a time by default. */
@@ -24,9 +24,6 @@ const waitingMax = 4_096
 const fileBytesMax = 4 * 2 ** 30
 /** DownloadRequestType.Keyspace: the rule and the range hold client keys. */
 const keyspaceRequest = 1
-
-const awaited = <T>(start: (done: Done<T>) => void): Promise<T> =>
-  new Promise((resolve, reject) => { start(result => { if (result.ok) resolve(result.value); else reject(new Refused(result.error)) }) })
 
 /** Reads one chunk at most: a file beyond the limit is `invalid`. @throws ExternalStorageError */
 const exists = (storage: ExternalStorage, name: string, signal: AbortSignal): Promise<boolean> =>
@@ -123,7 +120,7 @@ export class Downloads {
     }
     const { range, endKeyExclusive } = sst!
     return {
-      format, regionEnd, keyBytesMax, valueBytesMax, hasPlainKeys: requestType === keyspaceRequest,
+      format, regionEnd, ...stagedRowLimits, hasPlainKeys: requestType === keyspaceRequest,
       oldPrefix: rule?.oldKeyPrefix ?? emptyBytes, newPrefix: rule?.newKeyPrefix ?? emptyBytes, newTs: rule?.newTimestamp ?? 0n,
       start: range?.start ?? emptyBytes, end: range?.end ?? emptyBytes, isEndExclusive: endKeyExclusive,
       storedPrefix: this.calls.bareKeys?.raw(emptyBytes) ?? emptyBytes, reservedPrefix: this.ports.reservedPrefix(),

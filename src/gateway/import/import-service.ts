@@ -19,6 +19,7 @@ import { duplicates } from './duplicates.js'
 import { StagedStream } from './staged-stream.js'
 import { stagingFailure, stagingOf } from './staging.js'
 import type { ImportPorts } from './staging.js'
+import { decodeBatch, VersionStream } from './version-stream.js'
 
 /** BR gives up after a few ServerIsBusy errors, so the store waits instead. */
 const busyMsMax = 60_000
@@ -28,6 +29,8 @@ export function addImportService(server: GrpcServer, env: Env, calls: StoreCalls
   const downloads = new Downloads(env, calls, ports)
   // karst has no import mode, and compacts by itself.
   const nothing = (): Promise<object> => Promise.resolve({})
+  const onEventLoop = ({ call }: RequestStream<unknown>) => (meta: pb.SSTMeta): StagedStream =>
+    new StagedStream(calls, meta, () => service.caller(call))
   server.add<pb.ImportSSTService>('import_sstpb.ImportSST', {
     Ingest: ({ context, sst }, caller) => service.ingest(context, sst === undefined ? [] : [sst], caller),
     MultiIngest: ({ context, ssts }, caller) => service.ingest(context, ssts, caller),
@@ -38,8 +41,11 @@ export function addImportService(server: GrpcServer, env: Env, calls: StoreCalls
     },
     SwitchMode: nothing, GetMode: nothing, Compact: nothing,
   }, {
-    Write: stream => service.write(stream, 'write', (staged, batch) => staged.addVersions(batch)),
-    RawWrite: stream => service.write(stream, 'default', (staged, { pairs, ttl }) => staged.addRaw(pairs, service.expiryOf(ttl))),
+    Write: stream => ports.isInMemory
+      ? service.write(stream, 'write', onEventLoop(stream), (staged, batch) => staged.addVersions(decodeBatch(batch)))
+      : service.write(stream, 'write', meta => new VersionStream(calls, meta, stagingOf(ports)), (staged, batch) => staged.add(batch)),
+    RawWrite: stream =>
+      service.write(stream, 'default', onEventLoop(stream), (staged, { pairs, ttl }) => staged.addRaw(pairs, service.expiryOf(ttl))),
     DuplicateDetect: (request, stream) => service.detect(request, stream),
   })
 }
@@ -55,13 +61,12 @@ class ImportService {
   }
 
   /** Clients send the stream to every replica, and each stages it. */
-  async write<Batch>(stream: RequestStream<StreamRequest<Batch>>, cfName: string,
-    add: (staged: StagedStream, batch: Batch) => Promise<void>): Promise<Sent<pb.WriteResponse>> {
-    let staged: StagedStream | undefined
-    const caller = (): Caller => this.#caller(stream.call)
+  async write<Batch, Staged extends StagedStream | VersionStream>(stream: RequestStream<StreamRequest<Batch>>, cfName: string,
+    open: (meta: pb.SSTMeta) => Staged, add: (staged: Staged, batch: Batch) => Promise<void>): Promise<Sent<pb.WriteResponse>> {
+    let staged: Staged | undefined
     try {
       for await (const { meta, batch } of stream) {
-        staged ??= new StagedStream(this.calls, meta ?? refuse('the first message of the stream must be its meta'), caller)
+        staged ??= open(meta ?? refuse('the first message of the stream must be its meta'))
         if (batch !== undefined) await add(staged, batch)
       }
       if (staged === undefined) refuse('the stream is empty: send a meta, then batches')
@@ -91,7 +96,7 @@ class ImportService {
       try {
         for (const meta of metas) this.#checkFormat(meta)
         const fileIds = metas.map(({ uuid }) => uuid)
-        await this.calls.ask('IngestFiles', { context: this.calls.contextOf(asked), fileIds }, this.#caller(call))
+        await this.calls.ask('IngestFiles', { context: this.calls.contextOf(asked), fileIds }, this.caller(call))
         return {}
       } catch (error) {
         const isBusy = error instanceof Refused && error.refusal.kind === 'ServerIsBusy'
@@ -115,14 +120,14 @@ class ImportService {
 
   async detect(request: pb.DuplicateDetectRequest, stream: ResponseStream<pb.DuplicateDetectResponse>): Promise<void> {
     try {
-      for await (const pairs of duplicates(this.calls, request, () => this.#caller(stream.call))) await stream.send({ pairs })
+      for await (const pairs of duplicates(this.calls, request, () => this.caller(stream.call))) await stream.send({ pairs })
     } catch (error) {
       const out = this.#errorOut(error)
       await stream.send(isRegionError((error as Refused).refusal) ? { regionError: out } : { keyError: { message: out.message } })
     }
   }
 
-  #caller(call: CallContext | undefined): Caller {
+  caller(call: CallContext | undefined): Caller {
     return { remote: call?.remote ?? '', arrivedAtMs: this.env.clock.monotonicMs(), bytes: 0, ...(call && { call }) }
   }
 

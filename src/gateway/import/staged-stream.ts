@@ -1,9 +1,9 @@
-/** The rows of a Write or RawWrite stream, on their way into a staged file. */
+/** The rows of a RawWrite stream, or of a Write stream to an in-memory store, on their way into a staged file. */
 import { compareBytes, emptyBytes, startsWith, toHex } from '../../common/bytes.js'
 import type { Ts } from '../../common/ids.js'
-import { limits } from '../../common/limits.js'
 import { PackedRows } from '../../common/rows.js'
 import type { Row } from '../../common/rows.js'
+import { stagedRowLimits } from '../../common/staged-rows.js'
 import { tsZero } from '../../common/ts-codec.js'
 import { keyspaceOf, storedValue, wirePrefixBytes } from '../../rawkv/codec.js'
 import type { RequestContext } from '../../wire/messages.js'
@@ -19,9 +19,7 @@ import type { StoreCalls } from '../kv/store-calls.js'
 const rowsMax = 4_096
 const bytesMax = 512 << 10
 
-export const keyBytesMax = limits.keyBytesMax + wirePrefixBytes
-/** Leaves space for the key, which a long value's records hold twice. */
-export const valueBytesMax = limits.entryBytesMax - (32 << 10)
+const { keyBytesMax, valueBytesMax } = stagedRowLimits
 
 const shown = (key: Uint8Array): string => toHex(key.subarray(0, 64))
 

@@ -3,6 +3,7 @@ import { isRegionError } from '../../common/errors.js'
 import type { ServerError } from '../../common/errors.js'
 import type { RegionId } from '../../common/ids.js'
 import type { Result } from '../../common/result.js'
+import type { WriteBatches, WrittenRows } from '../../common/staged-rows.js'
 import type { TikvFile, TikvRange } from '../../common/tikv-file.js'
 import type { ExternalStorages } from '../backup/storage.js'
 import { CallError, Status } from '../grpc/call.js'
@@ -13,6 +14,7 @@ export type Done<T> = (result: Result<T, ServerError>) => void
 /** FileUpload in store/ingest/api.ts documents it. */
 export interface Upload {
   readonly scratchPath: string | undefined
+  addBatches(input: WriteBatches, done: Done<WrittenRows>): void
   convert(file: TikvFile, done: Done<TikvRange>): void
   seal(done: Done<{ readonly bytes: number }>): void
   touch(): void
@@ -28,9 +30,15 @@ export interface ImportPorts {
   /** Undefined while the store is starting. */
   readonly staging: () => Staging | undefined
   readonly external: ExternalStorages
+  /** The store has no native threads to convert rows. */
+  readonly isInMemory: boolean
   /** On a port with the V2 view: the prefix of the V1 view, if clients may not write there. Otherwise empty. */
   readonly reservedPrefix: () => Uint8Array
 }
+
+/** @throws Refused */
+export const awaited = <T>(start: (done: Done<T>) => void): Promise<T> =>
+  new Promise((resolve, reject) => { start(result => { if (result.ok) resolve(result.value); else reject(new Refused(result.error)) }) })
 
 /** Clients retry this status. */
 export const exhausted = (reason: string): CallError => new CallError(Status.RESOURCE_EXHAUSTED, reason)

@@ -1,8 +1,6 @@
 /** The request Export, with which `karst backup` has a store write the files of a range. */
 import { copyBytes, toHex, utf8 } from '../../common/bytes.js'
 import type { Env } from '../../common/env.js'
-import { ExternalStorageError } from '../../common/external-storage.js'
-import type { StorageLocation } from '../../common/external-storage.js'
 import type { StoreId } from '../../common/ids.js'
 import { err, ok } from '../../common/result.js'
 import { tsZero } from '../../common/ts-codec.js'
@@ -13,6 +11,7 @@ import type { RpcHandler } from '../../transport/api.js'
 import type { ExportRange, ExportTarget } from '../../wire/bulk-messages.js'
 import type { Requests, Responses, RpcResult } from '../../wire/messages.js'
 import { inMemoryReason } from './exporter.js'
+import { checkMsMax, storageHandler, storageTimeShare, withStorage } from './shared-location.js'
 
 export interface ExportHandlerOptions {
   readonly env: Env
@@ -23,68 +22,39 @@ export interface ExportHandlerOptions {
 }
 
 const nothing: Responses['Export'] = { errors: [], files: [], digests: [], resume: undefined, failure: '' }
-const tokenBytesMax = 256
-const checkMsMax = 5_000
 /** A request ends its files after this long, so that a slow scan or a low rate cannot make it time out. */
 const scanMsMax = 2_000
-/** Storage gets this share of the request's time, so that its failure is reported before the client gives up. */
-const storageTimeShare = 0.8
 
-export function exportHandler(options: ExportHandlerOptions): RpcHandler<'Export'> {
-  return (request, respond) => {
-    serve(options, request).then(respond, (error: unknown) => {
-      if (error instanceof ExternalStorageError) return respond(ok({ ...nothing, failure: error.message }))
-      options.env.log('error', 'backup.failed', { reason: error instanceof Error ? error.stack ?? error.message : String(error) })
-      respond(err({ kind: 'OtherFailure', reason: `a bug: ${String(error)}` }))
-    })
-  }
-}
+export const exportHandler = (options: ExportHandlerOptions): RpcHandler<'Export'> =>
+  storageHandler<'Export'>(options.env, nothing, request => serve(options, request))
 
 async function serve(options: ExportHandlerOptions, { target, range }: Requests['Export']): Promise<RpcResult<'Export'>> {
   if (options.isInMemory) return ok({ ...nothing, failure: inMemoryReason })
-  if (target === undefined) return range === undefined ? ok(nothing) : err({ kind: 'InvalidArgument', reason: 'a range needs a target' })
   if (range !== undefined) return await exportRange(options, target, range)
+  if (target === undefined) return ok(nothing)
   const signal = AbortSignal.timeout(checkMsMax)
   const receipt = `${target.tokenPath}-${options.storeId()}.token`
-  await withStorage(options, target, signal, storage => storage.write(receipt, utf8(target.token), signal))
+  await withStorage(options.external, target, signal, storage => storage.write(receipt, utf8(target.token), signal))
   return ok(nothing)
 }
 
-function locationOf({ directory, s3 }: ExportTarget): StorageLocation {
-  if (s3 === undefined) return { kind: 'directory', path: directory }
-  return { ...s3, kind: 's3', isPathStyle: true, storageClass: '', sse: '', sseKmsKeyId: '', acl: '' }
-}
-
-/** The same path may be another directory on this machine, and a file system may be unmounted at any time. The token shows that. */
-async function withStorage(
-  { external }: ExportHandlerOptions, target: ExportTarget, signal: AbortSignal, use: (storage: ExternalStorage) => Promise<void>,
-): Promise<void> {
-  const storage = await external.open(locationOf(target))
-  try {
-    const name = `${target.tokenPath}.token`
-    if (target.token === '' || String(await storage.read(name, tokenBytesMax, signal)) !== target.token) {
-      throw new ExternalStorageError('missing', `${storage.describe(name)} does not have the token that the command wrote`)
-    }
-    await use(storage)
-  } finally {
-    storage.close()
-  }
-}
-
-async function exportRange(options: ExportHandlerOptions, target: ExportTarget, range: ExportRange): Promise<RpcResult<'Export'>> {
-  const { context, isRaw, ts, sinceTs, resolvedLocks, fileBytes } = range
+async function exportRange(
+  options: ExportHandlerOptions, target: ExportTarget | undefined, range: ExportRange,
+): Promise<RpcResult<'Export'>> {
+  const { context, isRaw, ts, sinceTs, resolvedLocks, fileBytes, commitTs } = range
   if (fileBytes === 0 || sinceTs > ts) return err({ kind: 'InvalidArgument', reason: 'file_bytes is 0, or since_ts is above ts' })
   const timeoutMs = Math.min(context.timeoutMs || storeLimits.requestTimeoutMs, storeLimits.pinMsMax)
   const signal = AbortSignal.timeout(Math.ceil(storageTimeShare * timeoutMs))
   const save = async (set: ExportedSet): Promise<Responses['Export']> => {
     const writeAll = async (storage: ExternalStorage): Promise<void> => {
-      for (const { sha256, bytes } of set.files) await storage.write(`${target.folder}/${toHex(sha256)}.sst`, bytes, signal)
+      for (const { sha256, bytes } of set.files) await storage.write(`${target!.folder}/${toHex(sha256)}.sst`, bytes, signal)
     }
-    if (set.files.length > 0) await withStorage(options, target, signal, writeAll)
+    if (set.files.length > 0) await withStorage(options.external, target!, signal, writeAll)
     return { ...nothing, files: set.files.map(describe), digests: set.digests, resume: set.resume }
   }
   const outcome = await options.exports.exportFiles({
     context, ts, sinceTs: isRaw ? tsZero : sinceTs, resolvedLocks, signal, bytesMax: fileBytes, scanMs: Math.min(scanMsMax, timeoutMs / 4),
+    digestTs: target === undefined ? commitTs : undefined,
     // The request's keys are views of a buffer that is used again.
     range: { start: copyBytes(range.start), end: copyBytes(range.end) },
     format: { layout: isRaw ? 'raw' : 'txn', compression: 'zstd', level: 1, isNative: true },

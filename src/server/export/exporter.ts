@@ -22,6 +22,8 @@ import { ExportPacer } from './export-pacer.js'
 
 export interface ExporterOptions {
   readonly settings: Pick<BackupSettings, 'bytesPerSecond' | 'fileBytes'>
+  /** The rate limit of requests that only compute digests. */
+  readonly importBytesPerSecond: () => number
   /** Both are undefined until the store serves. */
   readonly store: () => StoreApi | undefined
   readonly reads: () => RangeReads | undefined
@@ -44,6 +46,7 @@ interface Snapshot { readonly view: RegionView; readonly pin: Pin; readonly rang
 export class Exporter implements Exports {
   readonly #options: ExporterOptions
   readonly #pacer: ExportPacer
+  readonly #digestPacer: ExportPacer
   #isClosed = false
   readonly #waiting: (() => void)[] = []
   #running = 0
@@ -54,6 +57,7 @@ export class Exporter implements Exports {
   constructor(options: ExporterOptions) {
     this.#options = options
     this.#pacer = new ExportPacer(() => options.settings.bytesPerSecond)
+    this.#digestPacer = new ExportPacer(options.importBytesPerSecond)
   }
 
   peers(): readonly PeerInfo[] { return this.#options.store()?.peers(0) ?? [] }
@@ -128,12 +132,13 @@ export class Exporter implements Exports {
 
   async #build(request: ExportRequest, snapshot: Snapshot, finishAtMs: number): Promise<Built> {
     const { view, pin, range: { start, end }, at } = snapshot
-    const { format, ts, sinceTs, signal } = request
+    const { format, ts, sinceTs, digestTs, signal } = request
+    const pacer = digestTs === undefined ? this.#pacer : this.#digestPacer
     if (pin.shared === undefined) return err({ kind: 'InvalidArgument', reason: inMemoryReason })
     // Imported lazily, so that in-memory clusters do not need the addon.
     const { FileSetBuilder } = await import('../../engine/sst-export.js')
     const bytesMax = Math.min(this.#options.settings.fileBytes, request.bytesMax ?? Infinity)
-    const builder = new FileSetBuilder({ ...format, ts, sinceTs, nowMs: view.nowMs, bytesMax })
+    const builder = new FileSetBuilder({ ...format, ts, sinceTs, digestTs, nowMs: view.nowMs, bytesMax })
     try {
       for (let from = start; ;) {
         const interruption = this.#interruption(request)
@@ -147,7 +152,7 @@ export class Exporter implements Exports {
         // A snapshot does not keep GC's compaction filter or the removal of a replica from dropping rows.
         const ended = view.ended(at && oldestTs(request))
         if (ended !== undefined) return err(ended)
-        await this.#pacer.afterStep(startMs, bytesRead, signal)
+        await pacer.afterStep(startMs, bytesRead, signal)
         if (errors.length > 0) return ok({ errors })
         if (built !== undefined) {
           for (const { bytes } of built.files) this.#counts.export_file_bytes_total += bytes.length

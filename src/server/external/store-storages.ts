@@ -1,3 +1,4 @@
+import { createHash } from 'node:crypto'
 import { open, realpath, rm } from 'node:fs/promises'
 import { isAbsolute } from 'node:path'
 import { ignore } from '../../common/assert.js'
@@ -11,6 +12,7 @@ import { ownLogFiles } from '../process/log-output.js'
 import { isBelow, parseAllowed } from './allowed-locations.js'
 import type { Backend } from './backend.js'
 import { DirectoryBackend } from './directory-backend.js'
+import type { PathCheck } from './directory-backend.js'
 import { OwnPaths } from './own-paths.js'
 import { S3Backend } from './s3-backend.js'
 
@@ -52,7 +54,9 @@ class StoreStorages implements ExternalStorages {
     const { usesNodeCredentials } = this.#settings
     if (location.kind === 'noop') return new CheckedStorage(noop)
     if (location.kind === 'directory') {
-      return new CheckedStorage(await DirectoryBackend.open(location.path, (path, shown) => this.#checkPath(path, shown)))
+      const refuseOwn = await this.#ownPaths.checker()
+      const check: PathCheck = (path, shown) => this.#checkPath(path, shown).then(() => refuseOwn(path, shown))
+      return new CheckedStorage(await DirectoryBackend.open(location.path, check))
     }
     const check = (url: string): void => { this.#checkAllowed(url, url, this.#allowed) }
     return new CheckedStorage(await S3Backend.open(location, { check, usesNodeCredentials, retryMs }))
@@ -61,7 +65,6 @@ class StoreStorages implements ExternalStorages {
   async #checkPath(path: string, shown: string): Promise<void> {
     const folders = this.#allowed.filter(entry => isAbsolute(entry)).map(entry => realpath(entry).catch(() => entry))
     this.#checkAllowed(path, shown, await Promise.all(folders))
-    await this.#ownPaths.refuse(path, shown)
   }
 
   #checkAllowed(place: string, shown: string, tops: readonly string[]): void {
@@ -110,10 +113,15 @@ class CheckedStorage implements ExternalStorage {
       await this.#backend.stream(checked(name), async chunks => {
         const file = await open(toPath, 'w', 0o600).catch(failLocally)
         try {
+          const hash = options.sha256 && createHash('sha256')
           size = 0
           for await (const chunk of this.#limited(name, chunks, options)) {
             await file.writeFile(chunk).catch(failLocally)
+            hash?.update(chunk)
             size += chunk.length
+          }
+          if (hash?.digest().equals(options.sha256!) === false) {
+            throw new ExternalStorageError('invalid', `${this.describe(name)} is damaged: its checksum does not match`)
           }
         } finally {
           await file.close().catch(failLocally)

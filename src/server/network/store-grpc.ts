@@ -137,10 +137,11 @@ export class StoreGrpc {
       const storeAddresses = async (): Promise<readonly string[]> =>
         (await this.#connect().pd.getStores()).filter(({ state }) => state !== 'tombstone').map(store => addressOn(port, store))
       const reservedPrefix = (): Uint8Array => hidden && isHiding() ? hidden.raw(emptyBytes) : emptyBytes
+      const { external, staging, folder } = this.#host
       const { addDiagnostics } = await import('../diagnostics/service.js')
       return addDiagnostics(storeServices({
-        coprocessor: this.#host.coprocessor, imports: { external: this.#host.external, staging: this.#host.staging, reservedPrefix },
-        exports: this.#host.exports, external: this.#host.external, hiddenKeys: () => isHiding() ? hidden : undefined,
+        coprocessor: this.#host.coprocessor, imports: { external, staging, reservedPrefix, isInMemory: folder === undefined },
+        exports: this.#host.exports, external, hiddenKeys: () => isHiding() ? hidden : undefined,
         env, handlers: hidden ? hiding(handlers, hidden, isHiding) : handlers, storeId, clusterId, destroyRange, storeAddresses,
         bareKeys, ...(tls && { tls: { dialOptions: (host: string) => tls.credentials.dialOptions(host), problemOf: dialProblem } }),
       }), this.#host.diagnosed)

@@ -21,6 +21,7 @@ import type { StoreSettings } from '../config/store-schema.js'
 import { RecentLog } from '../diagnostics/recent-log.js'
 import { exportHandler } from '../export/export-handler.js'
 import { Exporter } from '../export/exporter.js'
+import { stageBackupHandler } from '../export/stage-backup.js'
 import { storeStorages } from '../external/store-storages.js'
 import { tidbHostsOf } from '../external/tidb-hosts.js'
 import { warnIfExposed } from '../network/node-tls.js'
@@ -243,7 +244,10 @@ export class StoreNode implements StorePageSource {
     this.#closers.add(() => coprocessor.close())
     assembly.latencies.load = () => ({ process: processLoad(), coprocessor: coprocessorLoad(coprocessor.metrics()) })
     const folder = this.#storage?.folder
-    const exports = new Exporter({ settings: settings.backup, store: () => assembly.store, reads: () => assembly.txns })
+    const exports = new Exporter({
+      settings: settings.backup, importBytesPerSecond: () => settings.raft.ingestBytesPerSecond, store: () => assembly.store,
+      reads: () => assembly.txns,
+    })
     this.#closers.add(() => exports.close())
     const external = storeStorages(settings.backup, folder, tidbHostsOf(this.env.clock, () => assembly.pd))
     const handlers = this.#tls === undefined ? assembly.handlers : withRoleLimits(assembly.handlers)
@@ -251,6 +255,7 @@ export class StoreNode implements StorePageSource {
       budgets: settings.budgets, handlers: {
         ...handlers, SurveyStore: surveyHandler(() => this.#surveyed()), Query: queryHandler(coprocessor),
         Export: exportHandler({ env: this.env, exports, external, storeId: () => this.storeId, isInMemory: folder === undefined }),
+        StageBackup: stageBackupHandler({ env: this.env, external, ingests: () => assembly.store?.ingests, isInMemory: !folder }),
         ...this.config && { Configure: configureHandler(this.env, this.config) },
       },
     }).catch((error: unknown) => {

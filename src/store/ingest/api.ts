@@ -2,6 +2,7 @@ import type { ServerError } from '../../common/errors.js'
 import type { RegionId } from '../../common/ids.js'
 import type { KeyRange } from '../../common/key-range.js'
 import type { Result } from '../../common/result.js'
+import type { BackupFile, WriteBatches, WrittenRows } from '../../common/staged-rows.js'
 import type { TikvFile, TikvRange } from '../../common/tikv-file.js'
 import type { StagedFile } from '../../engine/api.js'
 import type { RpcHandlers } from '../../transport/api.js'
@@ -16,11 +17,17 @@ export interface FileTarget { readonly regionId: RegionId; readonly version: num
 export interface FileUpload {
   /** False once it is sealed, discarded, or has been idle for too long. */
   readonly isOpen: boolean
-  /** Where the caller puts the SST file for `convert`. Undefined if the store keeps its data in memory. */
+  /** Where the caller puts the SST file for `convert`. Undefined if the store keeps its data in memory, and only `add` works. */
   readonly scratchPath: string | undefined
+  /** Likewise, for the long values of `addBackup`. */
+  readonly valuesScratchPath: string | undefined
   /** Adds packed records (`StagedFileWriter.add`). `done` waits for the store's rate limit. */
   add(records: Uint8Array, done: Done<undefined>): void
+  /** `done` waits for the store's rate limit. */
+  addBatches(input: WriteBatches, done: Done<WrittenRows>): void
   convert(file: TikvFile, done: Done<TikvRange>): void
+  /** See `StagedFileWriter.addBackup`. */
+  addBackup(file: BackupFile, done: Done<Uint8Array | undefined>): void
   /** Makes the file durable. One without rows is dropped. */
   seal(done: Done<StagedFile>): void
   /** Restarts the upload's idle timeout. */

@@ -14,6 +14,7 @@ type Checked = (refusal: ServerError | undefined) => void
 const keyOf = (version: Uint8Array): Uint8Array => version.subarray(0, -tsBytes)
 const tsOf = (version: Uint8Array): Ts => readTs(version, version.length - tsBytes)
 const advice = 'GC would make the result differ between replicas. Ingest into another range, or with a newer timestamp'
+const refused = (problem: string): ServerError => invalid(`${problem}. ${advice}`, 'UnderCollectedDelete')
 
 /**
  * Refuses versions that lie under a Delete record at or below the GC safe point. Each replica collects such a record at its own time, so
@@ -50,7 +51,7 @@ class DeletedKeys {
           if (ts > file.oldestTs && ts <= safePoint && !this.#deleted.has(name)) this.#deleted.set(name, ts)
         }
         if (this.#deleted.size > ingestLimits.deletedKeysMax) {
-          return done(invalid(`over ${ingestLimits.deletedKeysMax} keys of the range were deleted after the file's versions. ${advice}`))
+          return done(refused(`over ${ingestLimits.deletedKeysMax} keys of the range were deleted after the file's versions`))
         }
         if (more) this.scan(resume ?? afterKey(rows.at(-1)!.key))
         else this.#compare(emptyBytes)
@@ -68,8 +69,8 @@ class DeletedKeys {
         for (const { cf, key } of readBatch(page.value.records)) {
           const deletedAt = cf === Cf.Write ? this.#deleted.get(toHex(keyOf(key))) : undefined
           if (deletedAt === undefined || deletedAt <= tsOf(key)) continue
-          return done(invalid(`engine key ${toHex(keyOf(key).subarray(0, 64))} has version ${tsOf(key)} in the file, and was deleted at `
-            + `${deletedAt}, below the GC safe point ${safePoint}. ${advice}`))
+          return done(refused(`engine key ${toHex(keyOf(key).subarray(0, 64))} has version ${tsOf(key)} in the file, and was deleted at `
+            + `${deletedAt}, below the GC safe point ${safePoint}`))
         }
         if (page.value.next === undefined) done(undefined)
         else this.#compare(page.value.next)

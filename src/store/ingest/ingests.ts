@@ -99,7 +99,7 @@ export class Ingests implements StoreIngests {
       if (held?.isInUse === true) return err(busy('another ingest of the file is in progress'))
       if (held === undefined || held.isSpent || held.target.regionId !== regionId || held.target.version !== epoch.version) {
         return err(invalid(`this store has no file ${toHex(id.subarray(0, fileIdBytes))} for this epoch of the region: it expired, was `
-          + 'ingested, or was written to another store; write it again'))
+          + 'ingested, or was written to another store; write it again', 'FileNotStaged'))
       }
       found.add(held)
     }

@@ -1,4 +1,4 @@
-import type { ServerError } from '../../common/errors.js'
+import type { RefusalCode, ServerError } from '../../common/errors.js'
 
 export const ingestLimits = {
   /** Files that are being written, each with up to three open SST files. */
@@ -26,4 +26,4 @@ export const ingestLimits = {
 } as const
 
 export const busy = (reason: string, backoffMs: number = ingestLimits.retryMs): ServerError => ({ kind: 'ServerIsBusy', reason, backoffMs })
-export const invalid = (reason: string): ServerError => ({ kind: 'InvalidArgument', reason })
+export const invalid = (reason: string, code?: RefusalCode): ServerError => ({ kind: 'InvalidArgument', reason, ...code && { code } })

@@ -1,7 +1,8 @@
 import type { ServerError, StorageError } from '../../common/errors.js'
 import { err, ok } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
-import type { FileDone } from '../../engine/api.js'
+import { stagedRowLimits } from '../../common/staged-rows.js'
+import type { FileDone, StagedFile } from '../../engine/api.js'
 import type { DiskWatch } from '../health/disk-watch.js'
 import type { StoreShared } from '../shared.js'
 import type { Done, FileTarget, FileUpload } from './api.js'
@@ -57,9 +58,17 @@ export class Uploads {
       open.touchedAtMs = Infinity
       start(result => { this.#shared.guarded(() => { if (result.ok) then(result.value); else fail(done, this.#errorOf(result.error)) }) })
     }
+    const answer = <T>(done: Done<T>, value: T): void => {
+      upload.touch()
+      done(ok(value))
+    }
+    const plain = <T>(done: Done<T>, start: (finish: FileDone<T>) => void): void => {
+      step<T>(done, start, value => { answer(done, value) })
+    }
+    const rules = { ...stagedRowLimits, hasKilobyteValues: this.#shared.supports('kilobyteValues') }
     const upload: FileUpload = {
       get isOpen() { return all.has(open) },
-      scratchPath: writer.scratchPath,
+      scratchPath: writer.scratchPath, valuesScratchPath: writer.valuesScratchPath,
       touch: () => { open.touchedAtMs = env.clock.monotonicMs() },
       discard: () => { if (all.delete(open)) writer.discard() },
       add: (records, done) => {
@@ -67,42 +76,47 @@ export class Uploads {
         if (full !== undefined) return fail(done, full)
         open.bytes += records.length
         step<undefined>(done, finish => { writer.add(records, finish) }, () => {
-          this.#pace.take(records.length, () => {
-            upload.touch()
-            done(ok(undefined))
-          })
+          this.#pace.take(records.length, () => { answer(done, undefined) })
         })
       },
-      convert: (file, done) => {
-        step(done, (finish: Parameters<typeof writer.convert>[2]) => { writer.convert(file, config.stagedBytesMax, finish) }, range => {
-          upload.touch()
-          done(ok(range))
+      addBatches: (input, done) => {
+        const full = this.#spaceRefusal(input.batches.reduce((sum, { length }) => sum + length, 0))
+        if (full !== undefined) return fail(done, full)
+        step(done, (finish: Parameters<typeof writer.addBatches>[2]) => { writer.addBatches(input, rules, finish) }, written => {
+          const added = written.fileBytes - open.bytes
+          open.bytes += added
+          this.#pace.take(added, () => { answer(done, written) })
         })
       },
-      seal: done => {
-        step(done, (finish: Parameters<typeof writer.seal>[1]) => { writer.seal(label, finish) }, file => {
-          // The size of converted rows is known only now, so check the disk space for the bytes that were not counted yet.
-          const unpaid = file.bytes - open.bytes
-          const error = !all.delete(open) ? gone : unpaid > 0 ? this.#spaceRefusal(file.bytes) : undefined
-          env.failpoint('ingest.staged')
-          if (error !== undefined || file.bytes === 0) {
-            engine.ingestFiles.remove(file)
-            return done(error === undefined ? ok(file) : err(error))
-          }
-          open.bytes = file.bytes
-          all.add(open)
-          const pace = (go: () => void): void => { if (unpaid > 0) this.#pace.take(unpaid, go); else go() }
-          pace(() => {
-            all.delete(open)
-            this.#files.add(file)
-            done(ok(file))
-          })
-        })
-      },
+      convert: (file, done) => { plain(done, finish => { writer.convert(file, config.stagedBytesMax, finish) }) },
+      addBackup: (file, done) => { plain(done, finish => { writer.addBackup(file, rules, config.stagedBytesMax, finish) }) },
+      seal: done => { step<StagedFile>(done, finish => { writer.seal(label, finish) }, file => { this.#keep(open, file, done) }) },
     }
     const open: Open = { upload, bytes: 0, touchedAtMs: env.clock.monotonicMs() }
     all.add(open)
     return ok(upload)
+  }
+
+  /** Adds a sealed file to the staged ones, once the limits allow it. */
+  #keep(open: Open, file: StagedFile, done: Done<StagedFile>): void {
+    const { engine, env } = this.#shared
+    // The size of converted rows is known only now, so check the disk space for the bytes that were not counted yet.
+    const unpaid = file.bytes - open.bytes
+    const error = !this.#open.delete(open) ? gone : unpaid > 0 ? this.#spaceRefusal(file.bytes) : undefined
+    env.failpoint('ingest.staged')
+    if (error !== undefined || file.bytes === 0) {
+      engine.ingestFiles.remove(file)
+      return done(error === undefined ? ok(file) : err(error))
+    }
+    open.bytes = file.bytes
+    this.#open.add(open)
+    const add = (): void => {
+      this.#open.delete(open)
+      this.#files.add(file)
+      done(ok(file))
+    }
+    if (unpaid > 0) this.#pace.take(unpaid, add)
+    else add()
   }
 
   #countRefusal(): ServerError | undefined {

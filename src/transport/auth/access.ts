@@ -46,7 +46,7 @@ const rules: { readonly [N in RpcName]: Rule<N> | typeof anyRole } = {
   KvDeleteRange: anyRole, SurveyLocks: anyRole,
   GetSafeTs: anyRole, KvWatch: anyRole, Query: anyRole, KvIngest: admins, RawIngest: admins, RawExport: anyRole,
   StageRows: admins, IngestFiles: admins, PrepareIngest: stores, ReadStagedFile: stores, RequestSnapshot: stores,
-  Export: admins, PdExport: admins, PdIngest: admins,
+  Export: admins, StageBackup: admins, PdExport: admins, PdIngest: admins,
   ReportWaits: { ...stores, refuses: (_request, nodeId) => hasNoId(nodeId) },
   TellSafeTs: { ...stores, refuses: (_request, nodeId) => hasNoId(nodeId) },
   KvReadIndex: { ...stores, refuses: (_request, nodeId) => hasNoId(nodeId) },

@@ -773,8 +773,13 @@ fileBytes():number {
   return offset ? this.bb!.readUint32(this.bb_pos + offset) : 0;
 }
 
+commitTs():bigint {
+  const offset = this.bb!.__offset(this.bb_pos, 20);
+  return offset ? this.bb!.readUint64(this.bb_pos + offset) : BigInt('0');
+}
+
 static startExportRange(builder:flatbuffers.Builder) {
-  builder.startObject(8);
+  builder.startObject(9);
 }
 
 static addContext(builder:flatbuffers.Builder, contextOffset:flatbuffers.Offset) {
@@ -845,6 +850,10 @@ static addFileBytes(builder:flatbuffers.Builder, fileBytes:number) {
   builder.addFieldInt32(7, fileBytes, 0);
 }
 
+static addCommitTs(builder:flatbuffers.Builder, commitTs:bigint) {
+  builder.addFieldInt64(8, commitTs, BigInt('0'));
+}
+
 static endExportRange(builder:flatbuffers.Builder):flatbuffers.Offset {
   const offset = builder.endObject();
   builder.requiredField(offset, 4) // context
@@ -852,7 +861,7 @@ static endExportRange(builder:flatbuffers.Builder):flatbuffers.Offset {
   return offset;
 }
 
-static createExportRange(builder:flatbuffers.Builder, contextOffset:flatbuffers.Offset, isRaw:boolean, startOffset:flatbuffers.Offset, endOffset:flatbuffers.Offset, ts:bigint, sinceTs:bigint, resolvedLocksOffset:flatbuffers.Offset, fileBytes:number):flatbuffers.Offset {
+static createExportRange(builder:flatbuffers.Builder, contextOffset:flatbuffers.Offset, isRaw:boolean, startOffset:flatbuffers.Offset, endOffset:flatbuffers.Offset, ts:bigint, sinceTs:bigint, resolvedLocksOffset:flatbuffers.Offset, fileBytes:number, commitTs:bigint):flatbuffers.Offset {
   ExportRange.startExportRange(builder);
   ExportRange.addContext(builder, contextOffset);
   ExportRange.addIsRaw(builder, isRaw);
@@ -862,6 +871,7 @@ static createExportRange(builder:flatbuffers.Builder, contextOffset:flatbuffers.
   ExportRange.addSinceTs(builder, sinceTs);
   ExportRange.addResolvedLocks(builder, resolvedLocksOffset);
   ExportRange.addFileBytes(builder, fileBytes);
+  ExportRange.addCommitTs(builder, commitTs);
   return ExportRange.endExportRange(builder);
 }
 
@@ -1311,6 +1321,436 @@ serialize():Uint8Array {
 
 static deserialize(buffer: Uint8Array):ExportResponse {
   return ExportResponse.getRootAsExportResponse(new flatbuffers.ByteBuffer(buffer))
+}
+}
+
+export class StoredFile {
+  bb: flatbuffers.ByteBuffer|null = null;
+  bb_pos = 0;
+  __init(i:number, bb:flatbuffers.ByteBuffer):StoredFile {
+  this.bb_pos = i;
+  this.bb = bb;
+  return this;
+}
+
+static getRootAsStoredFile(bb:flatbuffers.ByteBuffer, obj?:StoredFile):StoredFile {
+  return (obj || new StoredFile()).__init(bb.readInt32(bb.position()) + bb.position(), bb);
+}
+
+static getSizePrefixedRootAsStoredFile(bb:flatbuffers.ByteBuffer, obj?:StoredFile):StoredFile {
+  bb.setPosition(bb.position() + flatbuffers.SIZE_PREFIX_LENGTH);
+  return (obj || new StoredFile()).__init(bb.readInt32(bb.position()) + bb.position(), bb);
+}
+
+sha256(index: number):number|null {
+  const offset = this.bb!.__offset(this.bb_pos, 4);
+  return offset ? this.bb!.readUint8(this.bb!.__vector(this.bb_pos + offset) + index) : 0;
+}
+
+sha256Length():number {
+  const offset = this.bb!.__offset(this.bb_pos, 4);
+  return offset ? this.bb!.__vector_len(this.bb_pos + offset) : 0;
+}
+
+sha256Array():Uint8Array|null {
+  const offset = this.bb!.__offset(this.bb_pos, 4);
+  return offset ? new Uint8Array(this.bb!.bytes().buffer, this.bb!.bytes().byteOffset + this.bb!.__vector(this.bb_pos + offset), this.bb!.__vector_len(this.bb_pos + offset)) : null;
+}
+
+storedBytes():number {
+  const offset = this.bb!.__offset(this.bb_pos, 6);
+  return offset ? this.bb!.readUint32(this.bb_pos + offset) : 0;
+}
+
+static startStoredFile(builder:flatbuffers.Builder) {
+  builder.startObject(2);
+}
+
+static addSha256(builder:flatbuffers.Builder, sha256Offset:flatbuffers.Offset) {
+  builder.addFieldOffset(0, sha256Offset, 0);
+}
+
+static createSha256Vector(builder:flatbuffers.Builder, data:number[]|Uint8Array):flatbuffers.Offset {
+  builder.startVector(1, data.length, 1);
+  for (let i = data.length - 1; i >= 0; i--) {
+    builder.addInt8(data[i]!);
+  }
+  return builder.endVector();
+}
+
+static startSha256Vector(builder:flatbuffers.Builder, numElems:number) {
+  builder.startVector(1, numElems, 1);
+}
+
+static addStoredBytes(builder:flatbuffers.Builder, storedBytes:number) {
+  builder.addFieldInt32(1, storedBytes, 0);
+}
+
+static endStoredFile(builder:flatbuffers.Builder):flatbuffers.Offset {
+  const offset = builder.endObject();
+  builder.requiredField(offset, 4) // sha256
+  return offset;
+}
+
+static createStoredFile(builder:flatbuffers.Builder, sha256Offset:flatbuffers.Offset, storedBytes:number):flatbuffers.Offset {
+  StoredFile.startStoredFile(builder);
+  StoredFile.addSha256(builder, sha256Offset);
+  StoredFile.addStoredBytes(builder, storedBytes);
+  return StoredFile.endStoredFile(builder);
+}
+
+serialize():Uint8Array {
+  return this.bb!.bytes();
+}
+
+static deserialize(buffer: Uint8Array):StoredFile {
+  return StoredFile.getRootAsStoredFile(new flatbuffers.ByteBuffer(buffer))
+}
+}
+
+export class BackupRange {
+  bb: flatbuffers.ByteBuffer|null = null;
+  bb_pos = 0;
+  __init(i:number, bb:flatbuffers.ByteBuffer):BackupRange {
+  this.bb_pos = i;
+  this.bb = bb;
+  return this;
+}
+
+static getRootAsBackupRange(bb:flatbuffers.ByteBuffer, obj?:BackupRange):BackupRange {
+  return (obj || new BackupRange()).__init(bb.readInt32(bb.position()) + bb.position(), bb);
+}
+
+static getSizePrefixedRootAsBackupRange(bb:flatbuffers.ByteBuffer, obj?:BackupRange):BackupRange {
+  bb.setPosition(bb.position() + flatbuffers.SIZE_PREFIX_LENGTH);
+  return (obj || new BackupRange()).__init(bb.readInt32(bb.position()) + bb.position(), bb);
+}
+
+context(obj?:RequestContext):RequestContext|null {
+  const offset = this.bb!.__offset(this.bb_pos, 4);
+  return offset ? (obj || new RequestContext()).__init(this.bb!.__indirect(this.bb_pos + offset), this.bb!) : null;
+}
+
+fileId(index: number):number|null {
+  const offset = this.bb!.__offset(this.bb_pos, 6);
+  return offset ? this.bb!.readUint8(this.bb!.__vector(this.bb_pos + offset) + index) : 0;
+}
+
+fileIdLength():number {
+  const offset = this.bb!.__offset(this.bb_pos, 6);
+  return offset ? this.bb!.__vector_len(this.bb_pos + offset) : 0;
+}
+
+fileIdArray():Uint8Array|null {
+  const offset = this.bb!.__offset(this.bb_pos, 6);
+  return offset ? new Uint8Array(this.bb!.bytes().buffer, this.bb!.bytes().byteOffset + this.bb!.__vector(this.bb_pos + offset), this.bb!.__vector_len(this.bb_pos + offset)) : null;
+}
+
+files(index: number, obj?:StoredFile):StoredFile|null {
+  const offset = this.bb!.__offset(this.bb_pos, 8);
+  return offset ? (obj || new StoredFile()).__init(this.bb!.__indirect(this.bb!.__vector(this.bb_pos + offset) + index * 4), this.bb!) : null;
+}
+
+filesLength():number {
+  const offset = this.bb!.__offset(this.bb_pos, 8);
+  return offset ? this.bb!.__vector_len(this.bb_pos + offset) : 0;
+}
+
+commitTs():bigint {
+  const offset = this.bb!.__offset(this.bb_pos, 10);
+  return offset ? this.bb!.readUint64(this.bb_pos + offset) : BigInt('0');
+}
+
+start(index: number):number|null {
+  const offset = this.bb!.__offset(this.bb_pos, 12);
+  return offset ? this.bb!.readUint8(this.bb!.__vector(this.bb_pos + offset) + index) : 0;
+}
+
+startLength():number {
+  const offset = this.bb!.__offset(this.bb_pos, 12);
+  return offset ? this.bb!.__vector_len(this.bb_pos + offset) : 0;
+}
+
+startArray():Uint8Array|null {
+  const offset = this.bb!.__offset(this.bb_pos, 12);
+  return offset ? new Uint8Array(this.bb!.bytes().buffer, this.bb!.bytes().byteOffset + this.bb!.__vector(this.bb_pos + offset), this.bb!.__vector_len(this.bb_pos + offset)) : null;
+}
+
+end(index: number):number|null {
+  const offset = this.bb!.__offset(this.bb_pos, 14);
+  return offset ? this.bb!.readUint8(this.bb!.__vector(this.bb_pos + offset) + index) : 0;
+}
+
+endLength():number {
+  const offset = this.bb!.__offset(this.bb_pos, 14);
+  return offset ? this.bb!.__vector_len(this.bb_pos + offset) : 0;
+}
+
+endArray():Uint8Array|null {
+  const offset = this.bb!.__offset(this.bb_pos, 14);
+  return offset ? new Uint8Array(this.bb!.bytes().buffer, this.bb!.bytes().byteOffset + this.bb!.__vector(this.bb_pos + offset), this.bb!.__vector_len(this.bb_pos + offset)) : null;
+}
+
+static startBackupRange(builder:flatbuffers.Builder) {
+  builder.startObject(6);
+}
+
+static addContext(builder:flatbuffers.Builder, contextOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(0, contextOffset, 0);
+}
+
+static addFileId(builder:flatbuffers.Builder, fileIdOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(1, fileIdOffset, 0);
+}
+
+static createFileIdVector(builder:flatbuffers.Builder, data:number[]|Uint8Array):flatbuffers.Offset {
+  builder.startVector(1, data.length, 1);
+  for (let i = data.length - 1; i >= 0; i--) {
+    builder.addInt8(data[i]!);
+  }
+  return builder.endVector();
+}
+
+static startFileIdVector(builder:flatbuffers.Builder, numElems:number) {
+  builder.startVector(1, numElems, 1);
+}
+
+static addFiles(builder:flatbuffers.Builder, filesOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(2, filesOffset, 0);
+}
+
+static createFilesVector(builder:flatbuffers.Builder, data:flatbuffers.Offset[]):flatbuffers.Offset {
+  builder.startVector(4, data.length, 4);
+  for (let i = data.length - 1; i >= 0; i--) {
+    builder.addOffset(data[i]!);
+  }
+  return builder.endVector();
+}
+
+static startFilesVector(builder:flatbuffers.Builder, numElems:number) {
+  builder.startVector(4, numElems, 4);
+}
+
+static addCommitTs(builder:flatbuffers.Builder, commitTs:bigint) {
+  builder.addFieldInt64(3, commitTs, BigInt('0'));
+}
+
+static addStart(builder:flatbuffers.Builder, startOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(4, startOffset, 0);
+}
+
+static createStartVector(builder:flatbuffers.Builder, data:number[]|Uint8Array):flatbuffers.Offset {
+  builder.startVector(1, data.length, 1);
+  for (let i = data.length - 1; i >= 0; i--) {
+    builder.addInt8(data[i]!);
+  }
+  return builder.endVector();
+}
+
+static startStartVector(builder:flatbuffers.Builder, numElems:number) {
+  builder.startVector(1, numElems, 1);
+}
+
+static addEnd(builder:flatbuffers.Builder, endOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(5, endOffset, 0);
+}
+
+static createEndVector(builder:flatbuffers.Builder, data:number[]|Uint8Array):flatbuffers.Offset {
+  builder.startVector(1, data.length, 1);
+  for (let i = data.length - 1; i >= 0; i--) {
+    builder.addInt8(data[i]!);
+  }
+  return builder.endVector();
+}
+
+static startEndVector(builder:flatbuffers.Builder, numElems:number) {
+  builder.startVector(1, numElems, 1);
+}
+
+static endBackupRange(builder:flatbuffers.Builder):flatbuffers.Offset {
+  const offset = builder.endObject();
+  builder.requiredField(offset, 4) // context
+  builder.requiredField(offset, 6) // file_id
+  return offset;
+}
+
+static createBackupRange(builder:flatbuffers.Builder, contextOffset:flatbuffers.Offset, fileIdOffset:flatbuffers.Offset, filesOffset:flatbuffers.Offset, commitTs:bigint, startOffset:flatbuffers.Offset, endOffset:flatbuffers.Offset):flatbuffers.Offset {
+  BackupRange.startBackupRange(builder);
+  BackupRange.addContext(builder, contextOffset);
+  BackupRange.addFileId(builder, fileIdOffset);
+  BackupRange.addFiles(builder, filesOffset);
+  BackupRange.addCommitTs(builder, commitTs);
+  BackupRange.addStart(builder, startOffset);
+  BackupRange.addEnd(builder, endOffset);
+  return BackupRange.endBackupRange(builder);
+}
+
+serialize():Uint8Array {
+  return this.bb!.bytes();
+}
+
+static deserialize(buffer: Uint8Array):BackupRange {
+  return BackupRange.getRootAsBackupRange(new flatbuffers.ByteBuffer(buffer))
+}
+}
+
+export class StageBackupRequest {
+  bb: flatbuffers.ByteBuffer|null = null;
+  bb_pos = 0;
+  __init(i:number, bb:flatbuffers.ByteBuffer):StageBackupRequest {
+  this.bb_pos = i;
+  this.bb = bb;
+  return this;
+}
+
+static getRootAsStageBackupRequest(bb:flatbuffers.ByteBuffer, obj?:StageBackupRequest):StageBackupRequest {
+  return (obj || new StageBackupRequest()).__init(bb.readInt32(bb.position()) + bb.position(), bb);
+}
+
+static getSizePrefixedRootAsStageBackupRequest(bb:flatbuffers.ByteBuffer, obj?:StageBackupRequest):StageBackupRequest {
+  bb.setPosition(bb.position() + flatbuffers.SIZE_PREFIX_LENGTH);
+  return (obj || new StageBackupRequest()).__init(bb.readInt32(bb.position()) + bb.position(), bb);
+}
+
+target(obj?:ExportTarget):ExportTarget|null {
+  const offset = this.bb!.__offset(this.bb_pos, 4);
+  return offset ? (obj || new ExportTarget()).__init(this.bb!.__indirect(this.bb_pos + offset), this.bb!) : null;
+}
+
+range(obj?:BackupRange):BackupRange|null {
+  const offset = this.bb!.__offset(this.bb_pos, 6);
+  return offset ? (obj || new BackupRange()).__init(this.bb!.__indirect(this.bb_pos + offset), this.bb!) : null;
+}
+
+static startStageBackupRequest(builder:flatbuffers.Builder) {
+  builder.startObject(2);
+}
+
+static addTarget(builder:flatbuffers.Builder, targetOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(0, targetOffset, 0);
+}
+
+static addRange(builder:flatbuffers.Builder, rangeOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(1, rangeOffset, 0);
+}
+
+static endStageBackupRequest(builder:flatbuffers.Builder):flatbuffers.Offset {
+  const offset = builder.endObject();
+  return offset;
+}
+
+serialize():Uint8Array {
+  return this.bb!.bytes();
+}
+
+static deserialize(buffer: Uint8Array):StageBackupRequest {
+  return StageBackupRequest.getRootAsStageBackupRequest(new flatbuffers.ByteBuffer(buffer))
+}
+}
+
+export class StageBackupResponse {
+  bb: flatbuffers.ByteBuffer|null = null;
+  bb_pos = 0;
+  __init(i:number, bb:flatbuffers.ByteBuffer):StageBackupResponse {
+  this.bb_pos = i;
+  this.bb = bb;
+  return this;
+}
+
+static getRootAsStageBackupResponse(bb:flatbuffers.ByteBuffer, obj?:StageBackupResponse):StageBackupResponse {
+  return (obj || new StageBackupResponse()).__init(bb.readInt32(bb.position()) + bb.position(), bb);
+}
+
+static getSizePrefixedRootAsStageBackupResponse(bb:flatbuffers.ByteBuffer, obj?:StageBackupResponse):StageBackupResponse {
+  bb.setPosition(bb.position() + flatbuffers.SIZE_PREFIX_LENGTH);
+  return (obj || new StageBackupResponse()).__init(bb.readInt32(bb.position()) + bb.position(), bb);
+}
+
+error(obj?:ServerError):ServerError|null {
+  const offset = this.bb!.__offset(this.bb_pos, 4);
+  return offset ? (obj || new ServerError()).__init(this.bb!.__indirect(this.bb_pos + offset), this.bb!) : null;
+}
+
+isEmpty():boolean {
+  const offset = this.bb!.__offset(this.bb_pos, 6);
+  return offset ? !!this.bb!.readInt8(this.bb_pos + offset) : false;
+}
+
+resume(index: number):number|null {
+  const offset = this.bb!.__offset(this.bb_pos, 8);
+  return offset ? this.bb!.readUint8(this.bb!.__vector(this.bb_pos + offset) + index) : 0;
+}
+
+resumeLength():number {
+  const offset = this.bb!.__offset(this.bb_pos, 8);
+  return offset ? this.bb!.__vector_len(this.bb_pos + offset) : 0;
+}
+
+resumeArray():Uint8Array|null {
+  const offset = this.bb!.__offset(this.bb_pos, 8);
+  return offset ? new Uint8Array(this.bb!.bytes().buffer, this.bb!.bytes().byteOffset + this.bb!.__vector(this.bb_pos + offset), this.bb!.__vector_len(this.bb_pos + offset)) : null;
+}
+
+failure():string|null
+failure(optionalEncoding:flatbuffers.Encoding):string|Uint8Array|null
+failure(optionalEncoding?:any):string|Uint8Array|null {
+  const offset = this.bb!.__offset(this.bb_pos, 10);
+  return offset ? this.bb!.__string(this.bb_pos + offset, optionalEncoding) : null;
+}
+
+static startStageBackupResponse(builder:flatbuffers.Builder) {
+  builder.startObject(4);
+}
+
+static addError(builder:flatbuffers.Builder, errorOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(0, errorOffset, 0);
+}
+
+static addIsEmpty(builder:flatbuffers.Builder, isEmpty:boolean) {
+  builder.addFieldInt8(1, +isEmpty, +false);
+}
+
+static addResume(builder:flatbuffers.Builder, resumeOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(2, resumeOffset, 0);
+}
+
+static createResumeVector(builder:flatbuffers.Builder, data:number[]|Uint8Array):flatbuffers.Offset {
+  builder.startVector(1, data.length, 1);
+  for (let i = data.length - 1; i >= 0; i--) {
+    builder.addInt8(data[i]!);
+  }
+  return builder.endVector();
+}
+
+static startResumeVector(builder:flatbuffers.Builder, numElems:number) {
+  builder.startVector(1, numElems, 1);
+}
+
+static addFailure(builder:flatbuffers.Builder, failureOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(3, failureOffset, 0);
+}
+
+static endStageBackupResponse(builder:flatbuffers.Builder):flatbuffers.Offset {
+  const offset = builder.endObject();
+  builder.requiredField(offset, 10) // failure
+  return offset;
+}
+
+static createStageBackupResponse(builder:flatbuffers.Builder, errorOffset:flatbuffers.Offset, isEmpty:boolean, resumeOffset:flatbuffers.Offset, failureOffset:flatbuffers.Offset):flatbuffers.Offset {
+  StageBackupResponse.startStageBackupResponse(builder);
+  StageBackupResponse.addError(builder, errorOffset);
+  StageBackupResponse.addIsEmpty(builder, isEmpty);
+  StageBackupResponse.addResume(builder, resumeOffset);
+  StageBackupResponse.addFailure(builder, failureOffset);
+  return StageBackupResponse.endStageBackupResponse(builder);
+}
+
+serialize():Uint8Array {
+  return this.bb!.bytes();
+}
+
+static deserialize(buffer: Uint8Array):StageBackupResponse {
+  return StageBackupResponse.getRootAsStageBackupResponse(new flatbuffers.ByteBuffer(buffer))
 }
 }
 

@@ -162,14 +162,15 @@ export function readExportTarget(r: BodyReader, t: number): NonNullable<Requests
 
 export function writeExportRange(w: FrameWriter, v: NonNullable<Requests['Export']['range']>): number {
   const t = w.table(layouts.exportRangeLayout)
-  w.link(t + 20, writeRequestContext(w, v.context))
-  w.setU8(t + 40, v.isRaw ? 1 : 0)
-  w.bytes(t + 24, v.start)
-  w.bytes(t + 28, v.end)
+  w.link(t + 28, writeRequestContext(w, v.context))
+  w.setU8(t + 48, v.isRaw ? 1 : 0)
+  w.bytes(t + 32, v.start)
+  w.bytes(t + 36, v.end)
   w.setBig(t + 4, v.ts)
   w.setBig(t + 12, v.sinceTs)
-  txnBlocks.writeTimestamps(w, t + 32, v.resolvedLocks)
-  w.setU32(t + 36, v.fileBytes)
+  txnBlocks.writeTimestamps(w, t + 40, v.resolvedLocks)
+  w.setU32(t + 44, v.fileBytes)
+  w.setBig(t + 20, v.commitTs)
   return t
 }
 
@@ -184,6 +185,7 @@ export function readExportRange(r: BodyReader, t: number): NonNullable<Requests[
     sinceTs: r.fieldBig(t, vt, 14) as never,
     resolvedLocks: txnBlocks.readTimestamps(r, r.target(t, vt, 16))!,
     fileBytes: r.fieldU32(t, vt, 18),
+    commitTs: r.fieldBig(t, vt, 20) as never,
   }
 }
 
@@ -271,6 +273,83 @@ export function readExportResponse(r: BodyReader, t: number): Responses['Export'
     digests: r.tables(t, vt, 10, readKeyDigest),
     resume: r.bytesOrNone(t, vt, 12),
     failure: r.string(t, vt, 14),
+  }
+}
+
+export function writeStoredFile(w: FrameWriter, v: NonNullable<Requests['StageBackup']['range']>['files'][number]): number {
+  const t = w.table(layouts.storedFileLayout)
+  w.bytes(t + 4, v.sha256)
+  w.setU32(t + 8, v.storedBytes)
+  return t
+}
+
+export function readStoredFile(r: BodyReader, t: number): NonNullable<Requests['StageBackup']['range']>['files'][number] {
+  const vt = r.vtable(t)
+  return {
+    sha256: r.bytes(t, vt, 4),
+    storedBytes: r.fieldU32(t, vt, 6),
+  }
+}
+
+export function writeBackupRange(w: FrameWriter, v: NonNullable<Requests['StageBackup']['range']>): number {
+  const t = w.table(layouts.backupRangeLayout)
+  w.link(t + 12, writeRequestContext(w, v.context))
+  w.bytes(t + 16, v.fileId)
+  {
+    const list = w.offsetVector(t + 20, v.files.length)
+    for (let i = 0; i < v.files.length; i++) w.link(list + i * 4, writeStoredFile(w, v.files[i]!))
+  }
+  w.setBig(t + 4, v.commitTs)
+  w.bytes(t + 24, v.start)
+  w.bytes(t + 28, v.end)
+  return t
+}
+
+export function readBackupRange(r: BodyReader, t: number): NonNullable<Requests['StageBackup']['range']> {
+  const vt = r.vtable(t)
+  return {
+    context: readRequestContext(r, r.target(t, vt, 4)),
+    fileId: r.bytes(t, vt, 6),
+    files: r.tables(t, vt, 8, readStoredFile),
+    commitTs: r.fieldBig(t, vt, 10) as never,
+    start: r.bytes(t, vt, 12),
+    end: r.bytes(t, vt, 14),
+  }
+}
+
+export function writeStageBackupRequest(w: FrameWriter, v: Requests['StageBackup']): number {
+  const t = w.table(layouts.stageBackupRequestLayout)
+  if (v.target === undefined) w.absent(t, 4)
+  else w.link(t + 4, writeExportTarget(w, v.target))
+  if (v.range === undefined) w.absent(t, 6)
+  else w.link(t + 8, writeBackupRange(w, v.range))
+  return t
+}
+
+export function readStageBackupRequest(r: BodyReader, t: number): Requests['StageBackup'] {
+  const vt = r.vtable(t)
+  return {
+    target: r.tableOrNone(t, vt, 4, readExportTarget),
+    range: r.tableOrNone(t, vt, 6, readBackupRange),
+  }
+}
+
+export function writeStageBackupResponse(w: FrameWriter, v: Responses['StageBackup']): number {
+  const t = w.table(layouts.stageBackupResponseLayout)
+  w.absent(t, 4)
+  w.setU8(t + 16, v.isEmpty ? 1 : 0)
+  if (v.resume === undefined) w.absent(t, 8)
+  else w.bytes(t + 8, v.resume)
+  w.string(t + 12, v.failure)
+  return t
+}
+
+export function readStageBackupResponse(r: BodyReader, t: number): Responses['StageBackup'] {
+  const vt = r.vtable(t)
+  return {
+    isEmpty: r.fieldU8(t, vt, 6) !== 0,
+    resume: r.bytesOrNone(t, vt, 8),
+    failure: r.string(t, vt, 10),
   }
 }
 
@@ -426,12 +505,13 @@ export interface FlatServerError {
   readonly flashbackStartTs: bigint | undefined
   readonly version: number | undefined
   readonly keys: readonly Uint8Array[] | undefined
+  readonly code: string | undefined
 }
 
 export function writeServerError(w: FrameWriter, union: ServerError): number {
   const v: FlatServerError = flattenServerError(union)
   const t = w.table(layouts.serverErrorLayout)
-  w.setU8(t + 184, layouts.errorKindNumbers[v.kind])
+  w.setU8(t + 188, layouts.errorKindNumbers[v.kind])
   if (v.regionId === undefined) w.absent(t, 6)
   else w.setU64(t + 4, v.regionId)
   if (v.leader === undefined) w.absent(t, 8)
@@ -484,6 +564,8 @@ export function writeServerError(w: FrameWriter, union: ServerError): number {
   else w.setU64(t + 132, v.version)
   if (v.keys === undefined) w.absent(t, 56)
   else blocks.writeKeys(w, t + 180, v.keys)
+  if (v.code === undefined) w.absent(t, 58)
+  else w.string(t + 184, v.code)
   return t
 }
 
@@ -517,6 +599,7 @@ export function readServerError(r: BodyReader, t: number): ServerError {
     flashbackStartTs: r.fieldBigOrNone(t, vt, 52) as never,
     version: r.fieldU64OrNone(t, vt, 54) as never,
     keys: blocks.readKeys(r, r.target(t, vt, 56)),
+    code: r.stringOrNone(t, vt, 58),
   }
   return restoreServerError(flat)
 }
@@ -4927,6 +5010,12 @@ export const rpcCodecs: { readonly [N in RpcName]: RpcCodec<N> } = {
     requestLayout: layouts.requestSnapshotRequestLayout, responseLayout: layouts.emptyResponseLayout,
     writeRequest: writeRequestSnapshotRequest, readRequest: readRequestSnapshotRequest,
     writeResponse: writeEmptyResponse, readResponse: readEmptyResponse,
+  },
+  StageBackup: {
+    name: 'StageBackup', kind: 31,
+    requestLayout: layouts.stageBackupRequestLayout, responseLayout: layouts.stageBackupResponseLayout,
+    writeRequest: writeStageBackupRequest, readRequest: readStageBackupRequest,
+    writeResponse: writeStageBackupResponse, readResponse: readStageBackupResponse,
   },
   SplitRegion: {
     name: 'SplitRegion', kind: 32,

@@ -299,7 +299,7 @@ export const exportTargetLayout: Layout = {
 }
 
 export const exportRangeLayout: Layout = {
-  name: 'ExportRange', isResponse: false, tableBytes: 44, vtable: [20, 44, 20, 40, 24, 28, 4, 12, 32, 36],
+  name: 'ExportRange', isResponse: false, tableBytes: 52, vtable: [22, 52, 28, 48, 32, 36, 4, 12, 40, 44, 20],
   fields: [
     { path: 'context', slot: 4, bytes: 4, kind: FieldKind.Table, required: true, names: undefined, struct: undefined, table: () => requestContextLayout },
     { path: 'isRaw', slot: 6, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
@@ -309,6 +309,7 @@ export const exportRangeLayout: Layout = {
     { path: 'sinceTs', slot: 14, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'resolvedLocks', slot: 16, bytes: 4, kind: FieldKind.Bytes, required: true, names: undefined, struct: undefined, table: undefined },
     { path: 'fileBytes', slot: 18, bytes: 4, kind: FieldKind.U32, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'commitTs', slot: 20, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 
@@ -349,6 +350,44 @@ export const exportResponseLayout: Layout = {
     { path: 'digests', slot: 10, bytes: 4, kind: FieldKind.Tables, required: false, names: undefined, struct: undefined, table: () => keyDigestLayout },
     { path: 'resume', slot: 12, bytes: 4, kind: FieldKind.Bytes, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'failure', slot: 14, bytes: 4, kind: FieldKind.String, required: true, names: undefined, struct: undefined, table: undefined },
+  ],
+}
+
+export const storedFileLayout: Layout = {
+  name: 'StoredFile', isResponse: false, tableBytes: 12, vtable: [8, 12, 4, 8],
+  fields: [
+    { path: 'sha256', slot: 4, bytes: 4, kind: FieldKind.Bytes, required: true, names: undefined, struct: undefined, table: undefined },
+    { path: 'storedBytes', slot: 6, bytes: 4, kind: FieldKind.U32, required: false, names: undefined, struct: undefined, table: undefined },
+  ],
+}
+
+export const backupRangeLayout: Layout = {
+  name: 'BackupRange', isResponse: false, tableBytes: 32, vtable: [16, 32, 12, 16, 20, 4, 24, 28],
+  fields: [
+    { path: 'context', slot: 4, bytes: 4, kind: FieldKind.Table, required: true, names: undefined, struct: undefined, table: () => requestContextLayout },
+    { path: 'fileId', slot: 6, bytes: 4, kind: FieldKind.Bytes, required: true, names: undefined, struct: undefined, table: undefined },
+    { path: 'files', slot: 8, bytes: 4, kind: FieldKind.Tables, required: false, names: undefined, struct: undefined, table: () => storedFileLayout },
+    { path: 'commitTs', slot: 10, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'start', slot: 12, bytes: 4, kind: FieldKind.Bytes, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'end', slot: 14, bytes: 4, kind: FieldKind.Bytes, required: false, names: undefined, struct: undefined, table: undefined },
+  ],
+}
+
+export const stageBackupRequestLayout: Layout = {
+  name: 'StageBackupRequest', isResponse: false, tableBytes: 12, vtable: [8, 12, 4, 8],
+  fields: [
+    { path: 'target', slot: 4, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => exportTargetLayout },
+    { path: 'range', slot: 6, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => backupRangeLayout },
+  ],
+}
+
+export const stageBackupResponseLayout: Layout = {
+  name: 'StageBackupResponse', isResponse: true, tableBytes: 20, vtable: [12, 20, 4, 16, 8, 12],
+  fields: [
+    { path: 'error', slot: 4, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => serverErrorLayout },
+    { path: 'isEmpty', slot: 6, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'resume', slot: 8, bytes: 4, kind: FieldKind.Bytes, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'failure', slot: 10, bytes: 4, kind: FieldKind.String, required: true, names: undefined, struct: undefined, table: undefined },
   ],
 }
 
@@ -417,7 +456,7 @@ export const requestExtrasLayout: Layout = {
 }
 
 export const serverErrorLayout: Layout = {
-  name: 'ServerError', isResponse: false, tableBytes: 188, vtable: [58, 188, 184, 4, 12, 140, 144, 148, 152, 156, 36, 44, 52, 60, 68, 76, 84, 160, 164, 168, 92, 172, 176, 100, 108, 116, 124, 132, 180],
+  name: 'ServerError', isResponse: false, tableBytes: 192, vtable: [60, 192, 188, 4, 12, 140, 144, 148, 152, 156, 36, 44, 52, 60, 68, 76, 84, 160, 164, 168, 92, 172, 176, 100, 108, 116, 124, 132, 180, 184],
   fields: [
     { path: 'kind', slot: 4, bytes: 1, kind: FieldKind.Name, required: false, names: errorKindNames, struct: undefined, table: undefined },
     { path: 'regionId', slot: 6, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
@@ -446,6 +485,7 @@ export const serverErrorLayout: Layout = {
     { path: 'flashbackStartTs', slot: 52, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'version', slot: 54, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'keys', slot: 56, bytes: 4, kind: FieldKind.Bytes, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'code', slot: 58, bytes: 4, kind: FieldKind.String, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 

@@ -1,0 +1,26 @@
+// Reads the SST files of `karst backup`, and stages their rows at a new timestamp.
+#pragma once
+#include <atomic>
+#include <cstdint>
+#include <string>
+
+#include "version_writer.h"
+
+namespace karst::ingest {
+
+/** BackupFile in src/common/staged-rows.ts describes the fields. */
+struct BackupFile {
+  std::string keysPath;
+  /** Empty if the backup has no file of long values. */
+  std::string valuesPath;
+  std::string start;
+  std::string end;
+  uint64_t commitTs = 0;
+  uint64_t bytesMax = 0;
+};
+
+/** @param resume  gets the first engine key at or above `file.end`, and stays empty if there is none */
+rocksdb::Status AddBackupFile(const BackupFile& file, const RowRules& rules, const std::atomic<bool>& isStopping, RowFileWriter* writer,
+                              std::string* resume);
+
+}  // namespace karst::ingest

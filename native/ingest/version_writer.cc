@@ -1,0 +1,58 @@
+#include "version_writer.h"
+
+#include <algorithm>
+
+#include "../common/bytes.h"
+#include "../mvcc/mvcc_record.h"
+
+namespace karst::ingest {
+namespace {
+
+/** `shortValueBytesMax` and `oldShortValueBytesMax` in src/mvcc/write.ts. */
+constexpr size_t kShortValueBytesMax = 1024;
+constexpr size_t kOldShortValueBytesMax = 255;
+
+}  // namespace
+
+VersionWriter::VersionWriter(RowFileWriter* file, const RowRules& rules, uint64_t commitTs)
+    : file_(file), shortValueBytesMax_(rules.hasKilobyteValues ? kShortValueBytesMax : kOldShortValueBytesMax) {
+  Store<uint64_t>(ts_.data(), __builtin_bswap64(~commitTs));
+}
+
+void VersionWriter::Begin(const Slice& engineKey, uint8_t type, bool hasShortValue, size_t shortValueBytes) {
+  key_.assign(engineKey.data(), engineKey.size()).append(ts_.data(), ts_.size());
+  record_ = {static_cast<char>(type | ((shortValueBytes >> 8U) << 4U)), static_cast<char>(hasShortValue),
+             static_cast<char>(shortValueBytes)};
+  record_.append(ts_.data(), ts_.size());
+}
+
+rocksdb::Status VersionWriter::Put(const Slice& engineKey, const Slice& value) {
+  const bool isShort = value.size() <= shortValueBytesMax_;
+  Begin(engineKey, WriteRecord::kPut, isShort, isShort ? value.size() : 0);
+  if (isShort) record_.append(value.data(), value.size());
+  else if (rocksdb::Status status = file_->Add(kValues, key_, value); !status.ok()) return status;
+  return file_->Add(kCommits, key_, record_);
+}
+
+rocksdb::Status VersionWriter::Delete(const Slice& engineKey) {
+  Begin(engineKey, WriteRecord::kDelete, false, 0);
+  return file_->Add(kCommits, key_, record_);
+}
+
+bool TakeVarint(Slice* bytes, uint64_t* number) {
+  *number = 0;
+  for (int shift = 0; shift < 64 && !bytes->empty(); shift += 7) {
+    const auto byte = static_cast<uint8_t>((*bytes)[0]);
+    bytes->remove_prefix(1);
+    *number |= static_cast<uint64_t>(byte & 0x7f) << shift;
+    if (byte < 0x80) return true;
+  }
+  return false;
+}
+
+rocksdb::Status BadRow(const std::string& problem, const Slice& key) {
+  constexpr size_t kShownBytes = 64;
+  return rocksdb::Status::InvalidArgument("key " + Slice(key.data(), std::min(key.size(), kShownBytes)).ToString(true) + " " + problem);
+}
+
+}  // namespace karst::ingest

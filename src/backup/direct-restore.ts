@@ -1,0 +1,77 @@
+/** Has the replicas download the files of a backup themselves, and their leaders ingest them. */
+import { randomBytes } from 'node:crypto'
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { KarstError } from '../client/errors.js'
+import type { Ts } from '../common/ids.js'
+import { encodeBytes } from '../common/memcomparable.js'
+import { tsZero } from '../common/ts-codec.js'
+import type { BackupRange } from '../wire/bulk-messages.js'
+import type { RpcResult } from '../wire/messages.js'
+import { refusalCodeOf } from './cluster-link.js'
+import type { ClusterLink, Leader } from './cluster-link.js'
+import { storedFiles } from './format.js'
+import type { BackupFolder, DataFile } from './format.js'
+import { reasonOf } from './store-access.js'
+import type { StoreAccess } from './store-access.js'
+
+export interface DirectRestore { readonly link: ClusterLink; readonly access: StoreAccess; readonly folder: BackupFolder }
+
+const retryMs = 200
+/** The least time for which followers are awaited after the leader. One that is still not ready fetches the leader's file. */
+const followersMsMin = 2_000
+
+/** @returns false if the command has to send the file's rows itself. Ingesting some of them again does no harm. @throws KarstError */
+export async function ingestDirectly(direct: DirectRestore, file: DataFile, commitTs: Ts): Promise<boolean> {
+  const { link, access } = direct
+  if (access.stores === 0 || file.format !== 'sst') return false
+  const files = storedFiles(file).map(({ sha256, storedBytes }) => ({ sha256: Buffer.from(sha256, 'hex'), storedBytes }))
+  let start = encodeBytes(Buffer.from(file.firstKey, 'hex'))
+  for (let untilMs = link.router.nowMs + link.timeoutMs; ;) {
+    const leader = await link.leaderOf(start)
+    const range = { fileId: randomBytes(16), files, commitTs: file.kind === 'raw' ? tsZero : commitTs, start, end: leader.region.endKey }
+    const outcome = await ingestRange(direct, leader, range)
+    if ('resume' in outcome) {
+      if (outcome.resume === undefined) return true
+      start = outcome.resume
+      untilMs = link.router.nowMs + link.timeoutMs
+    } else if (outcome.isPassing && link.router.nowMs < untilMs) {
+      await link.router.sleep(retryMs, undefined)
+    } else {
+      access.obstacle ??= `the leader of region ${leader.region.regionId} failed: ${outcome.failure}`
+      return false
+    }
+  }
+}
+
+type Outcome = { readonly resume: Uint8Array | undefined } | { readonly failure: string; readonly isPassing: boolean }
+
+async function ingestRange(direct: DirectRestore, leader: Leader, range: Omit<BackupRange, 'context'>): Promise<Outcome> {
+  const staged = await stage(direct, leader, range)
+  if (staged === undefined) return { failure: 'it did not respond', isPassing: true }
+  if (!staged.ok) return { failure: reasonOf(staged.error), isPassing: staged.error.kind === 'ServerIsBusy' }
+  const { failure, isEmpty, resume } = staged.value
+  if (failure !== '') return { failure, isPassing: false }
+  try {
+    if (!isEmpty) await direct.link.call('IngestFiles', 'idempotentWrite', range.start, context => ({ context, fileIds: [range.fileId] }))
+    return { resume }
+  } catch (error) {
+    const code = refusalCodeOf(error)
+    if (code === undefined) throw error
+    return { failure: (error as KarstError).message, isPassing: code === 'FileNotStaged' }
+  }
+}
+
+/** @returns the leader's response */
+async function stage(
+  { link, access, folder }: DirectRestore, { region, storeId }: Leader, range: Omit<BackupRange, 'context'>,
+): Promise<RpcResult<'StageBackup'> | undefined> {
+  const [target, startedMs] = [await access.target(folder), link.router.nowMs]
+  const { regionId, epoch, peers } = region
+  const calls = peers.map(peer => link.callStoreById(peer.storeId, 'StageBackup',
+    { target, range: { ...range, context: { regionId, epoch, peerId: peer.peerId, timeoutMs: link.timeoutMs } } }))
+  const staged = await calls[peers.findIndex(peer => peer.storeId === storeId)]
+  const timer = new AbortController()
+  const patience = sleep(Math.max(followersMsMin, link.router.nowMs - startedMs), undefined, { signal: timer.signal })
+  await Promise.race([Promise.all(calls), patience]).finally(() => { timer.abort() })
+  return staged
+}

@@ -1,0 +1,43 @@
+/** Input that a native thread converts to the rows of a staged file. native/ingest mirrors these types. */
+import type { Ts } from './ids.js'
+import type { KeyLayout } from './key-codec.js'
+import { limits } from './limits.js'
+
+export const stagedRowLimits = {
+  /** With the key's mode and keyspace. */
+  keyBytesMax: limits.keyBytesMax + 4,
+  /** Leaves space for the key, which a long value's records hold twice. */
+  valueBytesMax: limits.entryBytesMax - (32 << 10),
+} as const
+
+export interface StagedRowRules {
+  /** Limits on a stored key and on a value. */
+  readonly keyBytesMax: number
+  readonly valueBytesMax: number
+  /** Whether the cluster has the feature `kilobyteValues`. */
+  readonly hasKilobyteValues: boolean
+}
+
+/** Messages of an ImportSST Write stream. */
+export interface WriteBatches {
+  /** Each is an encoded `import_sstpb.WriteBatch`. */
+  readonly batches: readonly Uint8Array[]
+  readonly layout: KeyLayout
+}
+
+export interface WrittenRows {
+  readonly rows: number
+  /** Of their stored keys and values. */
+  readonly bytes: number
+}
+
+/** The part of a file of `karst backup` that one region takes. */
+export interface BackupFile {
+  /** Whether a second SST file has the long values. */
+  readonly hasValues: boolean
+  /** The commit timestamp of the rows. 0: they are raw. */
+  readonly commitTs: Ts
+  /** The engine keys to keep. An empty end is open. */
+  readonly start: Uint8Array
+  readonly end: Uint8Array
+}

@@ -1,0 +1,49 @@
+/** What the requests of `karst backup` that name a location have in common. */
+import type { Env } from '../../common/env.js'
+import { ExternalStorageError } from '../../common/external-storage.js'
+import type { StorageLocation } from '../../common/external-storage.js'
+import { err, ok } from '../../common/result.js'
+import type { ExternalStorage, ExternalStorages } from '../../gateway/backup/storage.js'
+import type { RpcHandler } from '../../transport/api.js'
+import type { ExportTarget } from '../../wire/bulk-messages.js'
+import type { Requests, Responses, RpcResult } from '../../wire/messages.js'
+
+const tokenBytesMax = 256
+/** The time limit of a request that only checks the location. */
+export const checkMsMax = 5_000
+/** Storage gets this share of the request's time, so that its failure is reported before the client gives up. */
+export const storageTimeShare = 0.8
+
+/** @param nothing  an empty response, to which a failure of the storage is added */
+export function storageHandler<N extends 'Export' | 'StageBackup'>(
+  env: Env, nothing: Responses[N], serve: (request: Requests[N]) => Promise<RpcResult<N>>,
+): RpcHandler<N> {
+  return (request, respond) => {
+    serve(request).then(respond, (error: unknown) => {
+      if (error instanceof ExternalStorageError) return respond(ok({ ...nothing, failure: error.message }))
+      env.log('error', 'backup.failed', { reason: error instanceof Error ? error.stack ?? error.message : String(error) })
+      respond(err({ kind: 'OtherFailure', reason: `a bug: ${String(error)}` }))
+    })
+  }
+}
+
+function locationOf({ directory, s3 }: ExportTarget): StorageLocation {
+  if (s3 === undefined) return { kind: 'directory', path: directory }
+  return { ...s3, kind: 's3', isPathStyle: true, storageClass: '', sse: '', sseKmsKeyId: '', acl: '' }
+}
+
+/** The same path may be another directory on this machine, and a file system may be unmounted at any time. The token shows that. */
+export async function withStorage(
+  external: ExternalStorages, target: ExportTarget, signal: AbortSignal, use: (storage: ExternalStorage) => Promise<void>,
+): Promise<void> {
+  const storage = await external.open(locationOf(target))
+  try {
+    const name = `${target.tokenPath}.token`
+    if (target.token === '' || String(await storage.read(name, tokenBytesMax, signal)) !== target.token) {
+      throw new ExternalStorageError('missing', `${storage.describe(name)} does not have the token that the command wrote`)
+    }
+    await use(storage)
+  } finally {
+    storage.close()
+  }
+}
