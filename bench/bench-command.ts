@@ -1,5 +1,6 @@
 import { isAbsolute } from 'node:path'
 import { Option, type Command } from 'commander'
+import { bulkParts } from './bulk/parts.js'
 import { geoClients, geoRows } from './geo/rows.js'
 import { BenchError } from './harness/figures.js'
 import { parse, type BenchOptions } from './harness/options.js'
@@ -96,6 +97,10 @@ scale-out [PART...] compares three nodes of one store with three nodes of four. 
 time. --records and --in-flight are for each store. It exits with 1 if a row is invalid or misses its ratio, or if an operation fails.
 ${scaleOutParts.map(({ name, about }) => `  ${name.padEnd(13)} ${about}`).join('\n')}
 
+bulk [PART...] measures backup, restore and import. It defaults to 2,048 --mib of rows with 1,000 --value-bytes, and 5,000,000 --rows.
+It exits with 1 if a part is invalid or misses its ratio.
+${bulkParts.map(({ name, about }) => `  ${name.padEnd(13)} ${about}`).join('\n')}
+
 --vs tikv --tikv-dir FOLDER [ROW...] runs karst and TiKV in turn, with 16 regions and 50,000 keys. It exits with 1 if an operation fails.
 A row is put, get, any optimistic transaction workload, or one of the SQL rows. The default is:
 ${tikvRows.map(({ name, about }) => `  ${name.padEnd(13)} ${about}`).join('\n')}
@@ -121,6 +126,7 @@ Examples:
   karst bench targets go-put --with-tls         the cost of TLS; --with-node PATH compares another Node.js release
   karst bench geo                               geo-replication, in about six minutes
   karst bench scale-out                         throughput from 3 stores to 12
+  karst bench bulk --vs ../karst-0.3.0          backup, restore and IMPORT INTO
   karst bench failover --vs etcd                kill the leader of each system five times`
 
 /** `karst bench` */
@@ -134,7 +140,8 @@ export function register(program: Command): void {
     .option('--warm-up <n>', 'seconds of unmeasured load before each client\'s first round', parse.warmUp, 1)
     .option('--rounds <n>', 'runs of each configuration; the table shows medians', parse.rounds, 3)
     .option('--records <n>', 'number of keys to preload', parse.records, 100_000)
-    .option('--rows <n>', 'coprocessor: rows in the table', parse.records, 1_000_000)
+    .option('--rows <n>', 'coprocessor, bulk: rows in the table', parse.records, 1_000_000)
+    .option('--mib <n>', 'bulk: size of the rows to back up and restore', parse.mib, 2_048)
     .option('--value-bytes <n>', 'value size', parse.valueBytes, 256)
     .option('--batch-keys <n>', 'keys per request in batch-put and batch-get', parse.batchKeys, 100)
     .option('--scan-rows <n>', 'rows per scan', parse.scanRows, 100)
@@ -143,8 +150,8 @@ export function register(program: Command): void {
     .option('--client <list>', 'typescript, native, 1 or n (connections); default: all of these. go: client-go over gRPC', parse.client, [])
     .option('--regions <n>', 'split the raw keys into this many regions', parse.regions, 1)
     .option('--random-order', 'scale: load the keys in random order, with values of 1 KiB by default')
-    .option('--store-cpu <share>', 'hot-spot, scale-out: limit each store to this fraction of a core', parse.storeCpu)
-    .addOption(new Option('--cap-with <method>', 'scale-out: how to limit the stores; default: cgroup if it is writable, else signals')
+    .option('--store-cpu <share>', 'hot-spot, scale-out, bulk: limit each store to this fraction of a core', parse.storeCpu)
+    .addOption(new Option('--cap-with <method>', 'scale-out, bulk: how to limit the stores; default: cgroup if it is writable, else signals')
       .choices(['cgroup', 'signals', 'none']))
     .option('--pd <addresses>', 'PD addresses of an existing cluster to measure; for client-go it may be TiKV', parse.address)
     .option('--api <version>', 'TiKV API version that client-go uses with --pd; 2 uses the keyspace DEFAULT', parse.api, 1)
@@ -172,6 +179,7 @@ async function main(names: readonly string[], options: BenchOptions, command: Co
     : names[0] === 'chart' ? chartOf(names.slice(1), options, command)
     : names[0] === 'targets' ? targetsOf(names.slice(1), options, command)
     : names[0] === 'scale-out' ? scaleOutOf(names.slice(1), options, command)
+    : names[0] === 'bulk' ? bulkOf(names.slice(1), options, command)
     : names[0] === 'geo' ? geoOf(names.slice(1), options, command) : specialOf(names, options, command)
   const chosen = special ? [] : workloadsOf(names, command)
   if (options.vs === 'postgres' && special?.name !== 'coprocessor') {
@@ -258,6 +266,17 @@ function scaleOutOf(names: readonly string[], options: BenchOptions, command: Co
   if (options.pd || options.vs !== undefined) command.error('error: scale-out starts its own clusters; remove --pd and --vs', usage)
   const parts = names.length === 0 ? known : names
   return { name: 'scale-out', run: async (...of) => await (await import('./scale-out/run.js')).runScaleOut(parts, ...of) }
+}
+
+function bulkOf(names: readonly string[], options: BenchOptions, command: Command): Omit<Special, 'about'> {
+  const known = bulkParts.map(part => part.name)
+  const unknown = names.find(name => !known.some(one => one === name))
+  if (unknown !== undefined) command.error(`error: unknown part ${unknown}; choose from ${known.join(' ')}`, usage)
+  if (options.pd) command.error('error: bulk starts its own clusters; remove --pd', usage)
+  if (options.vs !== undefined && !isAbsolute(options.vs)) command.error('error: bulk takes only a checkout as --vs', usage)
+  if (options.vs === undefined && names.includes('command')) command.error('error: the part command needs a checkout as --vs', usage)
+  const parts = known.filter(name => names.length > 0 ? names.includes(name) : name !== 'command' || options.vs !== undefined)
+  return { name: 'bulk', run: async (...of) => await (await import('./bulk/run.js')).runBulk(parts, ...of) }
 }
 
 /** Never resolves. After Ctrl-C the work has some seconds to end by itself; then we leave, and our processes and data with us. */

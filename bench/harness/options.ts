@@ -13,8 +13,10 @@ export interface BenchOptions {
   readonly warmUp: number
   readonly rounds: number
   readonly records: number
-  /** Of the coprocessor's table. */
+  /** Of the coprocessor's table, or of the table that `bulk` imports. */
   readonly rows: number
+  /** The size of the rows that `bulk` backs up and restores. */
+  readonly mib: number
   readonly valueBytes: number
   readonly batchKeys: number
   readonly scanRows: number
@@ -102,6 +104,7 @@ export const parse = {
   minutes: positive(7 * 24 * 60),
   warehouses: whole(1, 10_000),
   rounds: whole(1, 1_000),
+  mib: whole(1, 1 << 20),
   records: whole(1, optionLimits.recordsMax),
   valueBytes: bytes(stampBytes, Math.min(optionLimits.valueBytesMax, limits.entryBytesMax)),
   batchKeys: whole(2, optionLimits.batchKeysMax),

@@ -26,7 +26,7 @@ const coldSecondsMax = 40
 /** PD needs `seconds` to measure the stores and start to improve a placement. */
 const rest = { seconds: 14, secondsMax: 40 }
 /** Work that takes 80 ms on a whole core, such as a full garbage collection, stalls a capped store for the default election timeout. */
-const patientElections = 'raftstore.raft-election-timeout-ticks=50'
+export const patientElections = 'raftstore.raft-election-timeout-ticks=50'
 
 export type ScaleOutOptions = BenchOptions & { readonly capWith?: 'cgroup' | 'signals' | 'none' }
 

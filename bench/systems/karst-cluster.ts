@@ -165,17 +165,21 @@ export class KarstCluster {
 
   /** The stores lead the regions of these keys in turn. PD would wait half a minute after a split, and tolerates a difference. */
   async dealLeaders(keys: readonly string[], mode: 'raw' | 'txn' = 'raw'): Promise<void> {
-    const untilMs = performance.now() + spreadMsMax
     await inParallel(keys.length, 16, async at => {
       const key = mode === 'raw' ? this.#engineKey(keys[at]!) : engineKeyOf(toTxnKey(this.keyspace, keys[at]!))
-      for (; ; await pause(100)) {
-        const { address, storeId, context, voters } = await this.#routeOf(key, key)
-        const toStoreId = voters[at % voters.length]!
-        if (storeId === toStoreId) return
-        if (performance.now() > untilMs) throw new BenchError(`store ${toStoreId} did not become the leader of region ${context.regionId}`)
-        await this.connection.channel(address).call('TransferLeader', { context, toStoreId }, context)
-      }
+      await this.moveLeader(key, voters => voters[at % voters.length]!)
     })
+  }
+
+  /** Transfers the leader of an engine key's region to one of its voters, and waits until PD has heard of that. */
+  async moveLeader(key: Uint8Array, choose: (voters: readonly StoreId[]) => StoreId): Promise<void> {
+    for (const untilMs = performance.now() + spreadMsMax; ; await pause(100)) {
+      const { address, storeId, context, voters } = await this.#routeOf(key, key)
+      const toStoreId = choose(voters)
+      if (storeId === toStoreId) return
+      if (performance.now() > untilMs) throw new BenchError(`store ${toStoreId} did not become the leader of region ${context.regionId}`)
+      await this.connection.channel(address).call('TransferLeader', { context, toStoreId }, context)
+    }
   }
 
   /** Waits until PD has balanced the leaders. */

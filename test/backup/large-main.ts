@@ -14,7 +14,7 @@ import { encodeBytes } from '../../src/common/memcomparable.js'
 import { connectTo } from '../../src/verify/cluster-access.js'
 import { ProcessCluster } from '../../src/verify/process-cluster.js'
 import { sleep } from '../../src/verify/waiting.js'
-import { cpuMs, untilWhole } from '../e2e/kit.js'
+import { untilWhole } from '../e2e/kit.js'
 import { checksumOf, onCluster } from './kit.js'
 
 const { values: given } = parseArgs({ options: { mib: { type: 'string' }, 'value-bytes': { type: 'string' } } })
@@ -58,15 +58,11 @@ async function backup(cluster: ProcessCluster, ...args: string[]): Promise<{ rea
   return JSON.parse(stdout) as { ts: string }
 }
 
-/** @returns wall seconds, and the CPU seconds of the nodes */
-async function timed(name: string, cluster: ProcessCluster, work: () => Promise<unknown>): Promise<readonly [number, number]> {
-  const nodesMs = (): number => cluster.nodes.reduce((sum, node) => sum + cpuMs(node), 0)
-  const [startedMs, cpuBeforeMs] = [performance.now(), nodesMs()]
+async function timed(name: string, cluster: ProcessCluster, work: () => Promise<unknown>): Promise<void> {
+  const startedMs = performance.now()
   await work()
-  const times = [(performance.now() - startedMs) / 1_000, (nodesMs() - cpuBeforeMs) / 1_000] as const
-  console.log(`${name}: ${times[0].toFixed(1)} s, ${times[1].toFixed(1)} s of CPU on the nodes, peak memory of the stores ${
+  console.log(`${name}: ${((performance.now() - startedMs) / 1_000).toFixed(1)} s, peak memory of the stores ${
     cluster.stores.map(({ child }) => peakMib(child!.pid!)).join(', ')} MiB`)
-  return times
 }
 
 async function load(client: KarstClient): Promise<void> {
@@ -121,19 +117,17 @@ async function backupUnderFaults(cluster: ProcessCluster, client: KarstClient): 
 }
 
 try {
-  const { written, expected } = await withCluster(async (cluster, client) => {
-    const times = await timed(`write ${rowCount} rows, ${writers} transactions of ${rowsPerTxn} at a time`, cluster, () => load(client))
+  const expected = await withCluster(async (cluster, client) => {
+    await timed(`write ${rowCount} rows, ${writers} transactions of ${rowsPerTxn} at a time`, cluster, () => load(client))
     await client.transact(txn => { for (let index = 0; index < accounts; index++) txn.put(accountName(index), String(opening)) })
-    return { written: times, expected: await checksumOf(cluster, await backupUnderFaults(cluster, client)) }
+    return await checksumOf(cluster, await backupUnderFaults(cluster, client))
   })
   await withCluster(async (cluster, client) => {
-    const restored = await timed('restore', cluster, () => backup(cluster, 'restore', location))
+    await timed('restore', cluster, () => backup(cluster, 'restore', location))
     assert.equal(await checksumOf(cluster), expected)
     const balances = await client.snapshot().batchGet(Array.from({ length: accounts }, (_, index) => accountName(index)))
     assert.equal(balances.reduce((sum, balance) => sum + Number(fromUtf8(balance!)), 0), accounts * opening)
     console.log(`ok: the right total, and the same checksum (${expected})`)
-    console.log(`restore against the client: ${(written[0] / restored[0]).toFixed(1)} times as fast, with ${
-      (written[1] / restored[1]).toFixed(1)} times less CPU on the nodes`)
   })
 } finally {
   rmSync(folder, { recursive: true, force: true })

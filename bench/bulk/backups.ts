@@ -1,0 +1,34 @@
+/** Runs `karst backup`, and checks what it has written. */
+import { programPath } from '#package'
+import { chainOf, verifyChain } from '../../src/backup/catalog.js'
+import { addKey, emptyDigest, sameDigest } from '../../src/backup/key-digest.js'
+import { DirectoryStorage } from '../../src/backup/storage/directory.js'
+import { toTxnKey } from '../../src/client/txn/keys.js'
+import { BenchError } from '../harness/figures.js'
+import type { NodeCluster } from '../scale-out/node-cluster.js'
+import { run } from '../systems/native-load.js'
+import type { Rows } from './rows.js'
+
+const commandSecondsMax = 3_600
+
+/** @param program  the `bin/karst.mjs` of another checkout @throws BenchError, also if the command warns that it took its slow path */
+export async function backupCommand(
+  { pdAddress }: NodeCluster, args: readonly string[], signal: AbortSignal, program = programPath,
+): Promise<void> {
+  const output = await run(process.execPath, [program, 'backup', ...args, '--pd', pdAddress, '--json'], commandSecondsMax, signal)
+  const [warning] = (JSON.parse(output) as { readonly warnings?: readonly string[] }).warnings ?? []
+  if (warning !== undefined) throw new BenchError(`karst backup ${args[0]}: ${warning}`)
+}
+
+/** Reads every file of a location's newest backup, and compares its digest of keys with that of the rows. @throws BenchError */
+export async function checkBackup(location: string, rows: Rows, keyspace: number, signal: AbortSignal): Promise<void> {
+  const chain = await chainOf(new DirectoryStorage(location), undefined)
+  const [problem] = await verifyChain(chain, { concurrency: 2, bytesPerSecond: 0, signal })
+  if (problem !== undefined) throw new BenchError(problem.message)
+  const digest = emptyDigest()
+  for (let at = 0; at < rows.count; at++) addKey(digest, toTxnKey(keyspace, rows.key(at)))
+  const { manifest } = chain[0]!
+  if (!sameDigest(manifest.digest, digest) || manifest.files.reduce((sum, file) => sum + file.rows, 0) !== rows.count) {
+    throw new BenchError(`the backup in ${location} does not have the ${rows.count} keys that were written`)
+  }
+}
