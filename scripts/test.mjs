@@ -13,6 +13,7 @@ import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
 import { Parser } from 'tap-parser'
 import { groupTests } from './testing/groups.mjs'
+import { toSourcePlaces } from './testing/source-places.mjs'
 
 const root = join(dirname(fileURLToPath(import.meta.url)), '..')
 const isLong = process.env.KARST_TEST_LONG === '1'
@@ -29,7 +30,7 @@ const inherited = { KARST_FAST_START: '1', ...process.env, NODE_EXTRA_CA_CERTS: 
 const tuning = !process.versions.node.startsWith('20.') ? [] : ['--initial-old-space-size=512', '--retain-maps-for-n-gc=1000',
   '--no-flush-bytecode', '--no-allocation-site-pretenuring', '--no-parallel-scavenge', '--max-inlined-bytecode-size=100',
   '--max-inlined-bytecode-size-cumulative=120', '--no-turbo-loop-peeling']
-const nodeFlags = ['--enable-source-maps', '--max-semi-space-size=32', '--min-semi-space-size=16', ...tuning]
+const nodeFlags = ['--max-semi-space-size=32', '--min-semi-space-size=16', ...tuning]
 
 function testFiles(folder) {
   return readdirSync(folder, { withFileTypes: true }).flatMap(entry => {
@@ -41,7 +42,7 @@ function testFiles(folder) {
 
 /** Name, place and difference: the assertion may lie far above the end of the output, which is all that is shown of it. */
 function describe({ name, diag }, path) {
-  const place = diag?.at === undefined ? '' : ` (${diag.at.fileName}:${diag.at.lineNumber})`
+  const place = diag?.at === undefined ? '' : ` (${diag.at.fileName}:${diag.at.lineNumber}:${diag.at.columnNumber})`
   const diff = typeof diag?.diff === 'string' ? diag.diff.trimEnd().split('\n').slice(0, 20) : []
   return [[...path, name].filter(Boolean).join(' › ') + place, ...diff].join('\n        ')
 }
@@ -119,9 +120,9 @@ function report(file, result) {
   total.failed += result.failed
   console.log(`${result.failed === 0 ? '✓' : '✗'} ${name}  ${result.passed} passed${result.failed ? `, ${result.failed} failed` : ''}  ${result.times}`)
   if (result.failed > 0) {
-    failures.push(`${name}: ${result.failures[0]}`)
-    console.log(result.failures.slice(0, 20).map(text => `    ✗ ${text}`).join('\n'))
-    console.log(result.output.split('\n').slice(-120).map(line => `    ${line}`).join('\n'))
+    failures.push(toSourcePlaces(root, `${name}: ${result.failures[0]}`))
+    const lines = [...result.failures.slice(0, 20).map(text => `✗ ${text}`), ...result.output.split('\n').slice(-120)]
+    console.log(toSourcePlaces(root, lines.map(line => `    ${line}`).join('\n')))
   }
 }
 async function lane() {

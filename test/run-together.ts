@@ -3,7 +3,7 @@ import { mkdtempSync, readFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
-import t from 'tap'
+import { t } from './untracked-tap.js'
 
 /** Of this process and of the children that it has waited for. */
 function cpuMs(): number {

@@ -15,6 +15,7 @@ const real = { nowMs: performance.now.bind(performance), wallMs: Date.now, bootM
 let readAtMs = real.nowMs()
 let steadyMs = readAtMs
 let isDiskLate = false
+let wallBaseMs = 0
 
 function nowMs(): number {
   const atMs = real.nowMs()
@@ -43,11 +44,16 @@ function clearSteadyTimeout(timer: NodeJS.Timeout): void {
   real.clearTimeout(successors.get(timer))
 }
 
-/** From now on for the nodes' clocks, `performance.now`, `Date.now` and `setTimeout` of this process. Call it before a node starts. Idempotent. */
+/**
+ * From now on for the nodes' clocks, `performance.now`, `Date.now` and `setTimeout` of this process. Call it before a node starts.
+ * Another call only corrects the wall clock, so that a file does not inherit the lag of those before it.
+ */
 export function useSteadyClock(): void {
-  if (performance.now === nowMs) return
-  steadyMs = readAtMs = real.nowMs()
-  const [wallBaseMs, bootBaseMs] = [real.wallMs() - steadyMs, real.bootMs() - steadyMs]
+  const isInUse = performance.now === nowMs
+  if (!isInUse) steadyMs = readAtMs = real.nowMs()
+  wallBaseMs = real.wallMs() - nowMs()
+  if (isInUse) return
+  const bootBaseMs = real.bootMs() - steadyMs
   performance.now = nowMs
   Date.now = () => Math.floor(wallBaseMs + nowMs())
   addon.bootTimeMs = () => bootBaseMs + nowMs()

@@ -7,21 +7,22 @@ import { relative } from 'node:path'
 /** Signs that a file measures or changes its whole process. */
 const needsOwnProcess = /memoryUsage|setFlagsFromString|useSockets\(|\nt\.(before|after)Each|process\.(on\(|env(\.\w+|\[[^\]]+\]) = )/
 /**
- * The first pattern that matches a file's path gives its family. The files of a family run the same code, and are dealt to this many
- * processes. Families start in this order, so that the longest are not left for the end.
- * @type {readonly { path: RegExp, processes: number }[]}
+ * The first entry that matches a file gives its family. The files of a family run the same code, and are dealt to this many processes.
+ * Families start in this order, so that the longest are not left for the end.
+ * @type {readonly { path: RegExp, isSteady?: true, processes: number }[]}
  */
 const families = [
-  { path: /^sim\//, processes: 1 },
-  { path: /^(client|verify)\//, processes: 2 },
-  { path: /^(pd|server\/metrics\/alarms)/, processes: 2 },
-  { path: /^(store|txn|rawkv|mvcc|raft|wire)\//, processes: 2 },
+  { path: /^(sim|client|verify)\//, processes: 1 },
+  { path: /^(pd|server\/(metrics\/alarms|pd\/unsafe-recovery|http\/pd-api))/, processes: 1 },
+  { path: /^(store|txn|rawkv|mvcc|raft|wire)\//, processes: 1 },
   // These wait for real processes for much of their time.
-  { path: /\.browser\./, processes: 2 },
-  { path: /e2e|^(bench|cli|releases|install)\//, processes: 10 },
-  { path: /^(server|backup|dashboard|docs)\//, processes: 3 },
-  { path: /^(gateway|coprocessor)\//, processes: 2 },
-  { path: /^/, processes: 4 },
+  { path: /\.browser\./, processes: 1 },
+  { path: /e2e|^(bench|cli|releases|install)\//, processes: 5 },
+  // The steady clock replaces the timers of its process for good. Its files run whole clusters, whatever their folder.
+  { path: /^/, isSteady: true, processes: 3 },
+  { path: /^(server|backup|dashboard|docs)\//, processes: 2 },
+  { path: /^(gateway|coprocessor)\//, processes: 1 },
+  { path: /^/, processes: 3 },
 ]
 
 /**
@@ -36,9 +37,8 @@ export function groupTests(folder, files) {
   const dealt = new Map()
   for (const file of files) {
     const text = readFileSync(file, 'utf8')
-    const family = families.findIndex(({ path }) => path.test(relative(folder, file)))
-    // The steady clock replaces the timers of its process for good.
-    const kind = needsOwnProcess.test(text) ? file : `${family} ${text.includes('steady-clock')}`
+    const family = families.findIndex(({ path, isSteady = false }) => path.test(relative(folder, file)) && isSteady === text.includes('steady-clock'))
+    const kind = needsOwnProcess.test(text) ? file : String(family)
     const count = dealt.get(kind) ?? 0
     dealt.set(kind, count + 1)
     const key = `${kind} ${count % (families[family]?.processes ?? 1)}`
