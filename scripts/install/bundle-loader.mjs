@@ -28,6 +28,9 @@ const findCache = name => existsSync(join(checkoutCache, name)) ? join(checkoutC
 export const compileBundle = cachePath =>
   new Script(readFileSync(filename, 'utf8'), { filename, ...(cachePath !== undefined && { cachedData: readFileSync(cachePath) }) })
 
+/** Compiled once, also for a process that runs many commands. @type {Script | undefined} */
+let compiled
+
 /**
  * @param {(specifier: string) => Promise<unknown>} importModule  `import()` of a module in the bundle's folder
  * @returns {{ main(args: readonly string[]): Promise<number> }}
@@ -35,7 +38,8 @@ export const compileBundle = cachePath =>
 export function loadBundle(importModule) {
   const module = { exports: /** @type {ReturnType<typeof loadBundle>} */ ({}) }
   const load = (/** @type {string} */ name) => ownModules[name] ?? require(name)
-  compileBundle(findCache(ownCacheName())).runInThisContext()(module, load, pathToFileURL(filename).href, importModule)
+  compiled ??= compileBundle(findCache(ownCacheName()))
+  compiled.runInThisContext()(module, load, pathToFileURL(filename).href, importModule)
   return module.exports
 }
 
