@@ -32,7 +32,8 @@ t.test('karst bench: every client of both systems does what it counts', { timeou
   const folder = mkdtempSync(join(tmpdir(), 'karst-bench-test-'))
   t.teardown(() => rmSync(folder, { recursive: true, force: true }))
   const isWithEtcd = missingForEtcd().length === 0
-  const { code, said } = await karst('bench', 'put', 'ycsb-a', '--seconds', '1', '--rounds', '1', '--warm-up', '0', '--records', '2000', '--in-flight', '8',
+  const size = ['--seconds', String(rounds(0.2, 1)), '--rounds', '1', '--warm-up', '0', '--records', String(rounds(500, 2_000)), '--in-flight', '8']
+  const { code, said } = await karst('bench', 'put', 'ycsb-a', ...size,
     '--dir', join(folder, 'data'), '--json', join(folder, 'out.json'), '--markdown', ...patientElections, ...isWithEtcd ? ['--vs', 'etcd'] : [])
   t.equal(code, 0, said)
   const out = JSON.parse(readFileSync(join(folder, 'out.json'), 'utf8')) as {

@@ -1,7 +1,19 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { folder, karst } from './kit.js'
+import { packageRoot } from '#package'
+import { isLong } from '../long.js'
+import { CliSession } from './cli-session.js'
+import { folder, karstProcess } from './kit.js'
+import type { Run } from './kit.js'
+
+const session = new CliSession(packageRoot, folder(t))
+t.teardown(() => session.close())
+
+/** A command gets a process of its own if it starts a node or has a time limit, either of which may end its process. */
+function karst(args: readonly string[]): Promise<Run> {
+  return isLong || args.some(word => ['--timeout', '--data-dir', '--in-memory'].includes(word)) ? karstProcess(args) : session.run(args)
+}
 
 interface Case { readonly args: readonly string[]; readonly code: number; readonly says: RegExp }
 
@@ -86,7 +98,7 @@ t.test('every command has help with examples, on standard output, with exit code
   t.match(await karst(['kv', 'put', '--help']), { code: 0, out: /--ttl <seconds>/ })
   t.match(await karst(['help', 'kv']), { code: 0, out: /karst kv put hello world/ })
   t.match(await karst(['--version']), { code: 0, out: /^\d+\.\d+\.\d+\n$/ })
-  t.match(await karst([]), { code: 2 })
+  t.match(await karstProcess([]), { code: 2 })
 })
 
 t.test('--config-check: every mistake with its line, nothing is started', async t => {

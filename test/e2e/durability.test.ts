@@ -57,8 +57,10 @@ async function startAudited(t: { teardown(run: () => unknown): unknown }): Promi
   return { cluster, connection, folder, syncs, control, environment }
 }
 
+const audited = await startAudited(t)
+
 t.test('an acknowledged put was synced in at least two logs before; slow syncs make it slow', async t => {
-  const { cluster, connection, syncs, control } = await startAudited(t)
+  const { cluster, connection, syncs, control } = audited
   const { raw } = connection.client
   const counts: number[] = []
   for (let at = 0; at < 100; at++) {
@@ -94,7 +96,6 @@ t.test('an acknowledged put was synced in at least two logs before; slow syncs m
 })
 
 t.test('a sync that fails ends the process, not the cluster, and no acknowledged write is lost', async t => {
-  const audited = await startAudited(t)
   const { cluster, connection, control, environment } = audited
   const key = 'eio/0'
   const load = startLoad(t, audited, 'eio/', 8)

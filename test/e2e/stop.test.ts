@@ -3,10 +3,10 @@ import t from 'tap'
 import { leaderNode, waitCaughtUp } from '../../src/verify/cluster-access.js'
 import { sleep, waitFor } from '../../src/verify/waiting.js'
 import { patientElections } from '../cli/kit.js'
-import { isLong } from '../long.js'
+import { isLong, rounds } from '../long.js'
 import { nextBurst, patientStops, readyMsMax, startLoad, startProcesses } from './kit.js'
 
-t.test('a rolling restart under load: every store in turn, the leader first, and no operation fails', async t => {
+t.test('a rolling restart under load: the leader first, and no operation fails', async t => {
   const running = await startProcesses(t, { flags: [...patientElections, ...patientStops] })
   const { cluster, connection } = running
   const load = startLoad(t, running, 'stop/', 16)
@@ -31,7 +31,7 @@ t.test('a rolling restart under load: every store in turn, the leader first, and
   await load.goesOn(101)
   const leader = await waitFor('a leader', readyMsMax, () => leaderNode(cluster, connection, 'stop/0'))
   const longest: number[] = []
-  for (const node of [leader, ...cluster.stores.filter(one => one !== leader)]) {
+  for (const node of [leader, ...cluster.stores.filter(one => one !== leader).slice(0, rounds(1, 2))]) {
     const startMs = performance.now()
     const before = load.survival.acknowledged.length
     t.equal(await cluster.stop(node), 0, `store-${node.index} stops with exit code 0`)

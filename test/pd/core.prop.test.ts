@@ -195,8 +195,9 @@ t.test('ids are never given twice, over two proposers and lost windows', async t
 })
 
 t.test('ids stay unique over restarts and leader changes of three members', async t => {
+  const seeds = rounds(3, 10)
   let total = 0
-  for (let seed = 1; seed <= 10; seed++) {
+  for (let seed = 1; seed <= seeds; seed++) {
     const world = new World(seed)
     const group = new Group(world, 3, { idWindowIds: 20, compactEntries: 25, compactKeepEntries: 3 })
     group.startAll()
@@ -220,5 +221,5 @@ t.test('ids stay unique over restarts and leader changes of three members', asyn
     total += seen.size
     t.same(world.errors, [])
   }
-  t.ok(total > 2_000, `${total} ids`)
+  t.ok(total > 200 * seeds, `${total} ids`)
 })

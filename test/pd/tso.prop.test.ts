@@ -203,8 +203,8 @@ t.test('physical never runs faster than twice the time from what was believable,
       if (moved < ms / 2 - 101) throw new Error(`step ${step}: ${moved} ms in ${ms} ms`)
       if (moved > 2 * ms + 2 * config.forwardJumpMsMax) throw new Error(`step ${step}: ${moved} ms in ${ms} ms`)
     }
-  }), { numRuns: 200 })
-  t.pass('200 histories')
+  }), { numRuns: rounds(50, 200) })
+  t.pass(`${rounds(50, 200)} histories`)
 })
 
 t.test('an hour of difference between two members clocks does not move timestamps by an hour', async t => {

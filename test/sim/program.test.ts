@@ -134,9 +134,12 @@ t.test('with simulated globals an ordinary program runs as it is', async t => {
 t.test('what never ends is ended: a promise by simulated time, a loop by real time', async t => {
   const waits = await failureOf({ ...calm, timeoutMs: 2_000 }, function reader() { return new Promise(() => {}) })
   t.match(waits.message, /^seed 1 fails in reader-1.*\n.*not done after 2000 ms of simulated time/)
+  // Each round blocks for a moment, so that the loop uses little CPU time.
+  const cell = new Int32Array(new SharedArrayBuffer(4))
   for (const next of [(): unknown => undefined, (): unknown => null]) {
     const spin = async (): Promise<never> => {
       for (;;) {
+        Atomics.wait(cell, 0, 0, 5)
         const value = next()
         if (value === null) await value
       }

@@ -156,7 +156,7 @@ t.test('a stale peer is notified by the region that has its keys now, when all p
 })
 
 t.test('the follower with the short log sleeps, and the leader is lost: the other one leads within 3 s', t => {
-  for (let seed = 1; seed <= 10; seed++) {
+  for (let seed = 1; seed <= rounds(4, 10); seed++) {
     const stores = new Stores(3, {}, seed)
     stores.sleep()
     const isNoticed = seed % 2 === 0
@@ -210,7 +210,7 @@ t.test('a joint change makes the leader of sleepers a learner: another leads wit
 })
 
 t.test('the leader dies in a joint configuration, without requests: the next one leaves it within 5 s', t => {
-  for (let seed = 1; seed <= 4; seed++) {
+  for (let seed = 1; seed <= rounds(2, 4); seed++) {
     const stores = withLearners(t, seed)
     const { confVer } = stores.region().epoch
     stores.world.onFailpoint = (node, name) => { if (node === 'store-1' && name === 'store.joint-entered') stores.isolate(1) }
@@ -242,7 +242,7 @@ t.test('a joint entry that the next leader inherits is not left while only the n
 
 t.test('transfers within milliseconds of batch splits: each child has a leader within half a second', t => {
   const tookMs: number[] = []
-  for (let seed = 1; seed <= 15; seed++) {
+  for (let seed = 1; seed <= rounds(4, 15); seed++) {
     const stores = new Stores(3, {}, seed)
     for (const key of names('k', 8)) {
       const leader = stores.elect()

@@ -1,6 +1,7 @@
 import t from 'tap'
 import { peerId, regionId, storeId } from '../../src/common/ids.js'
 import { StoreCluster } from './kit.js'
+import { rounds } from '../long.js'
 
 t.test('three stores elect a leader and replicate what is written to it', t => {
   const cluster = new StoreCluster(3)
@@ -42,7 +43,7 @@ t.test('a killed leader is replaced, and what it acknowledged is there', t => {
 })
 
 t.test('all stores lose their power and nothing that was acknowledged', t => {
-  for (let seed = 1; seed <= 10; seed++) {
+  for (let seed = 1; seed <= rounds(3, 10); seed++) {
     const cluster = new StoreCluster(3, seed)
     cluster.bootstrap(3)
     for (let i = 0; i < 10; i++) cluster.mustPut(`k${i}`, `v${i}`)
@@ -102,7 +103,7 @@ t.test('a new member gets a snapshot, becomes a voter, and an old one goes witho
 })
 
 t.test('a follower behind the end of the log gets a snapshot, across kills at any point', t => {
-  for (let seed = 1; seed <= 15; seed++) {
+  for (let seed = 1; seed <= rounds(4, 15); seed++) {
     const cluster = new StoreCluster(3, seed, { logGcCountLimit: 5, idleFlushMs: 300, snapshotChunkBytes: 512 })
     cluster.bootstrap(3)
     cluster.mustPut('first', '1')

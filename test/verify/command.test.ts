@@ -38,6 +38,8 @@ t.teardown(() => session.close())
 /** For commands that start no load. */
 const quick = (...args: string[]): ReturnType<typeof karst> => session.run(['verify', ...args])
 
+const clients = ['--clients', String(rounds(3, 8))]
+
 function history(name: string, value: number): string {
   const path = join(folder, name)
   const lines = [
@@ -98,7 +100,8 @@ t.test('register against a cluster that runs: a verdict, and a history that says
   const cluster = await startCluster()
   t.teardown(() => cluster.close())
   const path = join(folder, 'register.jsonl')
-  const run = await karst('register', '--pd', cluster.pdAddresses.join(','), '--seconds', String(rounds(2, 5)), '--seed', '5', '--history', path, '--json')
+  const run = await karst('register', '--pd', cluster.pdAddresses.join(','), '--seconds', String(rounds(2, 5)), ...clients, '--seed', '5',
+    '--history', path, '--json')
   t.equal(run.code, 0, run.err)
   const report = JSON.parse(run.out) as { verdict: string; seed: number; replay: string; operations: { ok: number } }
   t.equal(report.verdict, 'passed')
@@ -110,7 +113,8 @@ t.test('register against a cluster that runs: a verdict, and a history that says
 })
 
 t.test('register with own processes and faults', async t => {
-  const run = await karst('register', '--seconds', '2', '--rounds', '2', '--every', '5000', '--seed', '5', '--faults', 'kill-leader,pause', '--json')
+  const run = await karst('register', '--seconds', '2', '--rounds', '2', '--every', '5000', ...clients, '--seed', '5', '--faults', 'kill-leader,pause',
+    '--json')
   t.equal(run.code, 0, run.out + run.err)
   const report = JSON.parse(run.out) as { verdict: string; faults: { kind: string; bit: boolean }[] }
   t.same([report.verdict, report.faults.map(fault => [fault.kind, fault.bit])], ['passed', [['kill-leader', true], ['pause', true]]])

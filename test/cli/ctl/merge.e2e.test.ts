@@ -1,16 +1,18 @@
 /** Regions that were cut become one again by word of an operator, on real disks, and no row is lost. */
 import t from 'tap'
-import { folder, isRunning, karst, patientElections, serve } from '../kit.js'
+import { startCluster } from '../../../src/server/cluster.js'
+import { useSteadyClock } from '../../steady-clock.js'
+import { folder, karst } from '../kit.js'
 import type { Run } from '../kit.js'
 
-interface Ready { readonly endpoints: string[]; readonly pids: number[] }
+useSteadyClock()
+
 interface Route { readonly id: number; readonly leaderStore: number | null }
 
 t.test('karst ctl region merge', async t => {
-  const playground = serve(t, ['playground', '--json', '--pd-port', '0', ...patientElections], { cwd: folder(t) })
-  const ready = await playground.line as unknown as Ready
-  t.teardown(() => { for (const pid of ready.pids) if (isRunning(pid)) process.kill(pid, 'SIGKILL') })
-  const pd = ['--pd', ready.endpoints.join(','), '--timeout', '60s']
+  const cluster = await startCluster({ dataDir: folder(t) })
+  t.teardown(() => cluster.close())
+  const pd = ['--pd', cluster.pdAddresses.join(), '--timeout', '60s']
   const ctl = (...args: string[]): Promise<Run> => karst(['ctl', ...args, ...pd])
   const routes = async (): Promise<readonly Route[]> => (JSON.parse((await ctl('region', '--json')).out) as { regions: Route[] }).regions
   const until = async (what: string, isSo: () => Promise<boolean>): Promise<void> => {

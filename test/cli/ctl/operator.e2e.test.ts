@@ -1,10 +1,13 @@
 /** What an operator types on a bad day: the cluster says what is wrong, and does not do what would lose data. */
 import t from 'tap'
-import { folder, isRunning, karst, karstUntil, patientElections, serve } from '../kit.js'
+import { startCluster } from '../../../src/server/cluster.js'
+import type { ClusterStore } from '../../../src/server/cluster.js'
+import { useSteadyClock } from '../../steady-clock.js'
+import { karst, karstUntil } from '../kit.js'
 import type { Run } from '../kit.js'
 
-interface Node { readonly address: string; readonly pid: number; readonly storeId: number }
-interface Ready { readonly endpoints: string[]; readonly pids: number[]; readonly stores: Node[] }
+useSteadyClock()
+
 interface Route { readonly id: number; readonly leaderStore: number | null; readonly peers: { readonly storeId: number }[] }
 
 async function until(what: string, isSo: () => Promise<boolean>): Promise<void> {
@@ -16,26 +19,25 @@ async function until(what: string, isSo: () => Promise<boolean>): Promise<void> 
 }
 
 t.test('status, manual tombstones and manual removals', async t => {
-  const playground = serve(t, ['playground', '--json', '--pd-port', '0', ...patientElections], { cwd: folder(t) })
-  const ready = await playground.line as unknown as Ready
-  t.teardown(() => { for (const pid of ready.pids) if (isRunning(pid)) process.kill(pid, 'SIGKILL') })
-  const pd = ['--pd', ready.endpoints.join(','), '--timeout', '60s']
+  const cluster = await startCluster()
+  t.teardown(() => cluster.close())
+  const pd = ['--pd', cluster.pdAddresses.join(), '--timeout', '60s']
   const ctl = (...args: string[]): Promise<Run> => karst(['ctl', ...args, ...pd])
   const status = (...args: string[]): Promise<Run> => karstUntil(['ctl', 'status', ...args, ...pd], ({ out }) => out.includes('stores'))
   const routes = async (): Promise<readonly Route[]> => (JSON.parse((await ctl('region', '--json')).out) as { regions: Route[] }).regions
 
   await until('all is well', async () => (await ctl('status')).code === 0)
   for (const words of [['ctl', 'status'], ['kv', 'get', 'a']]) {
-    const run = await karstUntil([...words, '--pd', ready.stores[0]!.address, '--timeout', '1s'], ({ err }) => !err.includes('PD is unavailable'))
+    const run = await karstUntil([...words, '--pd', cluster.stores[0]!.address, '--timeout', '1s'], ({ err }) => !err.includes('PD is unavailable'))
     t.match(run, { code: 1, err: /is a store, not a member of PD/ })
   }
   t.match(await ctl('region', 'split', '--key', 'm'), { code: 0, out: /store \d[^]*store \d/ }, 'it says who leads the halves')
   t.notMatch((await ctl('region', 'split', '--key', 'q')).out, /none/)
 
   const [first] = await routes()
-  const victim = ready.stores.find(store => store.storeId !== first?.leaderStore)!
-  const other = ready.stores.find(store => store !== victim && store.storeId !== first?.leaderStore)!
-  const place = (node: Node): string[] => ['--region', String(first?.id), '--store', String(node.storeId)]
+  const victim = cluster.stores.find(store => store.storeId !== first?.leaderStore)!
+  const other = cluster.stores.find(store => store !== victim && store.storeId !== first?.leaderStore)!
+  const place = (node: ClusterStore): string[] => ['--region', String(first?.id), '--store', String(node.storeId)]
   t.match(await ctl('store', 'tombstone', String(victim.storeId)), { code: 1, err: /must be offline/ })
   t.match(await ctl('store', 'offline', String(victim.storeId)), { code: 0 })
   t.match(await status(), { code: 1, out: new RegExp(`! store ${victim.storeId} is offline`) })
@@ -51,7 +53,7 @@ t.test('status, manual tombstones and manual removals', async t => {
   const move = (): Promise<Run> => ctl('region', 'move-peer', ...place(victim), '--to', String(other.storeId))
   await until('all nodes know how to', async () => /has a replica of region \d+ already/.test((await move()).err))
 
-  process.kill(victim.pid, 'SIGKILL')
+  await cluster.killStore(cluster.stores.indexOf(victim))
   t.match(await status(), { code: 1, out: new RegExp(`! store ${victim.storeId} does not respond`) })
   const json = JSON.parse((await status('--json')).out) as { isWell: boolean; problems: { kind: string; text: string }[] }
   t.equal(json.isWell, false)

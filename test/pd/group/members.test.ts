@@ -48,7 +48,7 @@ t.test('one member becomes five, and five become another one; clients and stores
 }))
 
 t.test('a removed member is not needed again, whichever member loses power at that moment', async t => {
-  for (let seed = 1; seed <= 10; seed++) {
+  for (let seed = 1; seed <= rounds(4, 10); seed++) {
     await play(t, { members: 2, stores: 0, seed }, async c => {
       await c.pd.removeMember(2)
       c.kill('pd-1')

@@ -10,6 +10,7 @@ import { pdMetrics } from '../../../src/server/http/pd-pages.js'
 import type { SyncPosition } from '../../../src/wire/member-messages.js'
 import { play, refusalOf } from '../cluster-kit.js'
 import { TestEnv, World } from '../kit.js'
+import { rounds } from '../../long.js'
 
 const key = (at: number): Uint8Array => Uint8Array.of(at >> 16, at >> 8, at)
 const regionsOf = (tree: RegionTree): Region[] => tree.scan(emptyBytes, emptyBytes, Infinity).map(record => record.region())
@@ -21,8 +22,9 @@ function put(tree: RegionTree, id: number, from: number, to: number): void {
 }
 
 t.test('a follower gets all regions in bounded pages, however far it falls behind and whatever is lost', async t => {
+  const seeds = rounds(6, 30)
   let copies = 0
-  for (let seed = 1; seed <= 30; seed++) {
+  for (let seed = 1; seed <= seeds; seed++) {
     const world = new World(seed)
     const [leader, follower] = [new RegionTree(), new RegionTree()]
     const feed = new RegionFeed(7, { changesMax: 16, pageRegionsMax: 4, pageKeyBytesMax: seed % 2 === 0 ? 12 : 1_000 })
@@ -48,7 +50,7 @@ t.test('a follower gets all regions in bounded pages, however far it falls behin
     t.equal(JSON.stringify(regionsOf(follower)), JSON.stringify(regionsOf(leader)), `seed ${seed}`)
     t.equal(largest, seed % 2 === 0 ? 2 : 4)
   }
-  t.ok(copies > 100, `${copies} copies were begun`)
+  t.ok(copies > 100 * seeds / 30, `${copies} copies were begun`)
 })
 
 t.test('a matching digest confirms the inherited regions of its store, a piece at a time, and no others', async t => {

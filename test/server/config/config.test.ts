@@ -12,6 +12,7 @@ import { checkPdConfig, defaultPdConfig } from '../../../src/pd/config.js'
 import { defaultStoreConfig, validateStoreConfig } from '../../../src/store/config.js'
 import { defaultBudgets } from '../../../src/transport/limits.js'
 import { fc } from '../../fast-check.js'
+import { rounds } from '../../long.js'
 
 const fileOf = (text: string): ConfigInput => ({ file: { path: 'karst.toml', toml: readToml(text) }, flags: {} })
 
@@ -127,6 +128,7 @@ t.test('flags win over the file, programs over both; labels of a table are one v
 })
 
 t.test('the modules accept whatever the schema accepts', async t => {
+  const numRuns = rounds(300, 2_000)
   const ticks = fc.integer({ min: 1, max: 40 })
   fc.assert(fc.property(fc.integer({ min: 1, max: 400 }), ticks, ticks, ticks, fc.integer({ min: 1, max: 4_000 }), (tick, beat, election, guard, lease) => {
     const loaded = loadConfig(storeSchema, {
@@ -136,15 +138,15 @@ t.test('the modules accept whatever the schema accepts', async t => {
       },
     })
     return !loaded.ok || validateStoreConfig(storeSettings(loaded.values).raft).length === 0
-  }), { numRuns: 2_000 })
+  }), { numRuns })
   const ms = (max: number): fc.Arbitrary<number> => fc.integer({ min: 1, max })
   fc.assert(fc.property(ms(2_000), ms(20_000), ms(5_000), (tick, election, lease) => {
     const loaded = loadConfig(pdSchema, {
       flags: {}, keys: { 'tick-interval': `${tick}ms`, 'election-interval': `${election}ms`, lease: `${lease}ms` },
     })
     return !loaded.ok || checkPdConfig({ ...defaultPdConfig, ...pdSettings(loaded.values).config }).length === 0
-  }), { numRuns: 2_000, examples: [[10, 50, 10]] })
-  t.pass('4,000 configurations')
+  }), { numRuns, examples: [[10, 50, 10]] })
+  t.pass(`${2 * numRuns} configurations`)
 })
 
 t.test('every field is documented, within its own bounds, and its flag is unique', async t => {

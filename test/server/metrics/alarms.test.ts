@@ -21,6 +21,8 @@ import { metricsIn, Scraper } from './scraper.js'
 const minute = 60_000
 const rules = readFileSync(opsFile('alerts.yml'), 'utf8')
 const fired = new Set<string>()
+/** For alerts that replication has no part in. */
+const oneStore: Partial<Shape> = { stores: 1, pd: { maxReplicas: 1 } }
 
 /** With default settings. When the script has ended, so has every alarm. */
 async function watch(t: Test, shape: Partial<Shape>, script: (c: Cluster, expect: Scraper['expect']) => Promise<void>): Promise<void> {
@@ -140,7 +142,7 @@ t.test('all disks are slow, so none stands out', t => watch(t, {}, async (c, exp
   await end()
 }))
 
-t.test('a transaction has written and does not end', t => watch(t, {}, async (c, expect) => {
+t.test('a transaction has written and does not end', t => watch(t, oneStore, async (c, expect) => {
   const txn = c.client().beginLarge({ flushBytes: 1 << 16, idleMs: 10 * minute })
   for (const key of ['a', 'b']) await txn.put(key, 'v'.repeat(1 << 16))
   await c.sleep(150_000)
@@ -149,7 +151,7 @@ t.test('a transaction has written and does not end', t => watch(t, {}, async (c,
   await c.sleep(10_000)
 }))
 
-t.test('others wait for a pessimistic lock for minutes', t => watch(t, {}, async (c, expect) => {
+t.test('others wait for a pessimistic lock for minutes', t => watch(t, oneStore, async (c, expect) => {
   const [holder, waiter] = [1, 2].map(() => c.client().begin({ pessimistic: true, idleMs: 10 * minute }))
   await holder!.lock(['k'])
   const waiting = waiter!.lock(['k'], { waitMs: 10 * minute })
@@ -161,7 +163,7 @@ t.test('others wait for a pessimistic lock for minutes', t => watch(t, {}, async
   await c.sleep(40_000)
 }))
 
-t.test('a barrier holds the safe point for forty minutes', t => watch(t, { stores: 1, pd: { maxReplicas: 1 } }, async (c, expect) => {
+t.test('a barrier holds the safe point for forty minutes', t => watch(t, oneStore, async (c, expect) => {
   const ts = composeTs(physicalOf(await c.pd.tso(1)) - 37 * minute, 0)
   await c.pd.setGcBarrier({ owner: 'backup', ts, reason: 'hangs', ttlMs: 600 * minute })
   await c.sleep(3 * minute)
@@ -172,7 +174,7 @@ t.test('a barrier holds the safe point for forty minutes', t => watch(t, { store
   await c.sleep(3 * minute)
 }))
 
-t.test('an unlimited GC hold has not moved for a day', t => watch(t, {}, async (c, expect) => {
+t.test('an unlimited GC hold has not moved for a day', t => watch(t, oneStore, async (c, expect) => {
   await c.pd.setGcBarrier({ owner: 'gc_worker', ts: await c.pd.tso(1), ttlMs: Number.MAX_SAFE_INTEGER, reason: 'a service safe point' })
   await c.sleep(2 * minute)
   expect()
@@ -200,7 +202,7 @@ t.test('a replica has lost a row', t => watch(t, {}, async (c, expect) => {
   await c.sleep(5 * minute)
 }))
 
-t.test('a value is malformed on every replica', t => watch(t, {}, async (c, expect) => {
+t.test('a value is malformed on every replica', t => watch(t, oneStore, async (c, expect) => {
   const malformed = new BatchWriter().put(Cf.Default, engineKey('k'), Uint8Array.of(0xff)).finish()
   for (const name of c.stores.keys()) c.machine(name).disk.engine.write(malformed)
   await t.rejects(c.client().raw.get('k'), /is malformed/)
