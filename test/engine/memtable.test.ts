@@ -88,7 +88,7 @@ void t.test('each flush adds a file to level 0, and the statistics count the fam
     const batch = new BatchWriter()
     batch.put(cf, Buffer.from('key'), Buffer.from('value'))
     engine.write(batch.finish())
-    await new Promise(resolve => { engine.flush(resolve) })
+    await new Promise<void>(resolve => { engine.flush(resolve) })
     counts.push(engine.stats().level0Files)
   }
   t.same(counts, [0, 1, 2, 2])
