@@ -97,6 +97,7 @@ function take(kinds: BatchRecord[][], batch: Uint8Array): string | undefined {
     const rows = kinds[!isPut ? 1 : cf === Cf.Write ? 2 : 0]!
     if (compareBytes(key, rows.at(-1)?.key ?? emptyBytes) <= 0) return 'the keys are not ascending'
     if (cf === Cf.Write && key.length <= tsBytes) return 'a commit record has no timestamp'
+    if (cf === Cf.Write && readTs(key, key.length - tsBytes) === tsZero) return 'a row has the commit timestamp 0'
     rows.push(row)
   }
   return undefined

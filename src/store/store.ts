@@ -418,10 +418,11 @@ class Store implements StoreApi {
         this.#shared.counters.appendsRefused++
         return
       }
-      if (!this.ingests.snapshots.admits(envelope)) return
-      const peer = this.#lifecycle.receiver(envelope)
+      const admitted = this.ingests.snapshots.admits(envelope) ? this.ingests.gate.admitted(envelope) : undefined
+      if (admitted === undefined) return
+      const peer = this.#lifecycle.receiver(admitted)
       if (peer === undefined) return
-      this.#step(peer, envelope)
+      this.#step(peer, admitted)
       if (peer.hasWork) this.#turn.markDirty(peer)
     })
   }

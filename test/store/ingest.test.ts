@@ -3,6 +3,7 @@ import type { Test } from 'tap'
 import { utf8 } from '../../src/common/bytes.js'
 import type { ServerError } from '../../src/common/errors.js'
 import { regionId, ts } from '../../src/common/ids.js'
+import { encodeBytes } from '../../src/common/memcomparable.js'
 import type { Result } from '../../src/common/result.js'
 import { Cf } from '../../src/engine/api.js'
 import { BatchWriter } from '../../src/engine/batch-writer.js'
@@ -11,6 +12,8 @@ import { unknownChange } from '../../src/mvcc/last-change.js'
 import { encodeWrite, newWrite, WriteType } from '../../src/mvcc/write.js'
 import { MessageType } from '../../src/raft/types.js'
 import type { PreparedIngest, StoreConfig } from '../../src/store/api.js'
+import { ingestFiles } from '../../src/txn/ingest/ingest-files.js'
+import type { RpcHandlerContext } from '../../src/transport/api.js'
 import { features, ownFeatures } from '../../src/wire/features.js'
 import type { Machine } from './kit.js'
 import { Stores } from './situation-kit.js'
@@ -19,8 +22,11 @@ type Outcome<T> = Result<T, ServerError>
 const rowsOf = (value: string, ...keys: string[]): Uint8Array =>
   keys.reduce((writer, key) => writer.put(Cf.Default, utf8(key), utf8(value)), new BatchWriter()).finish()
 
+const version = (key: string, at: bigint, type: WriteType): Uint8Array => new BatchWriter()
+  .put(Cf.Write, versionKey(encodeBytes(utf8(key)), ts(at)), encodeWrite(newWrite(type, ts(at), undefined, unknownChange, 0n))).finish()
+
 class Importing extends Stores {
-  #files = 0
+  files = 0
 
   constructor(config: Partial<StoreConfig> = {}) {
     super(3, { ingestIdleMs: 5_000, ...config })
@@ -37,7 +43,7 @@ class Importing extends Stores {
 
   /** Stages a file on the region's leader only. */
   stage(records: Uint8Array, id = 1): Outcome<Uint8Array> {
-    const fileId = new Uint8Array(16).fill(++this.#files)
+    const fileId = new Uint8Array(16).fill(++this.files)
     const opened = this.elect(id).store!.ingests.open(fileId, { regionId: regionId(id), version: this.region(id).epoch.version })
     if (!opened.ok) return opened
     const added = this.wait<undefined>(done => { opened.value.add(records, done) })
@@ -209,8 +215,6 @@ await t.test('staging is bounded in size and rate, and orphans are removed', asy
 
 await t.test('a version under a delete below the GC safe point is refused', async t => {
   const stores = new Importing()
-  const version = (key: string, at: bigint, type: WriteType): Uint8Array => new BatchWriter()
-    .put(Cf.Write, versionKey(utf8(key), ts(at)), encodeWrite(newWrite(type, ts(at), undefined, unknownChange, 0n))).finish()
   t.match(stores.ingest(version('a', 20n, WriteType.Delete)), { ok: true })
   stores.on(1).store!.onSafePoint(ts(30n))
   t.match(stores.ingest(version('a', 10n, WriteType.Put)), { error: { reason: /was deleted at 20, below the GC safe point 30/ } })
@@ -227,4 +231,104 @@ await t.test('until every node has the feature, the rows go through the log', as
   t.match(stores.ingest(rowsOf('file', 'a', 'b')), { ok: true })
   stores.mustHave(t, { a: 'file', b: 'file' })
   t.same([1, 2, 3].map(store => stores.metric(store, 'ingests_total')), [0, 0, 0])
+})
+
+await t.test('through the log, long values are written before the commit records that point to them', async t => {
+  const stores = new Importing()
+  stores.features = ownFeatures & ~features.sstIngest
+  for (const store of [1, 2, 3]) stores.restart(store)
+  const { store } = stores.elect()
+  stores.world.runFor(100)
+  const ids = [version('a', 5n, WriteType.Put), rowsOf('long', 'a')].map(records => stores.stage(records)).flatMap(id => id.ok ? [id.value] : [])
+  const longValueFirst: boolean[] = []
+  stores.onSend = ({ message }) => { for (const { data } of message.entries) longValueFirst.push(Buffer.from(data).includes('long')) }
+  t.match(stores.propose(stores.wait(done => { store!.ingests.prepare(stores.context(stores.region()), ids, done) })), { ok: true })
+  t.same([...new Set(longValueFirst)], [true, false])
+})
+
+await t.test('after a restart, a file stays for a second entry that names it', async t => {
+  const stores = new Importing({ electionTicksMin: 300 })
+  stores.keeps = ({ to, message }) => to.storeId === 3 && message.type === MessageType.Append
+  for (const round of ['first', 'second']) {
+    stores.files = 0
+    t.match(stores.ingest(rowsOf('file', 'a')), { ok: true }, round)
+  }
+  stores.must('the removal', () => [1, 2].every(store => stores.metric(store, 'ingest_staged_files') === 0))
+  stores.restart(3)
+  stores.keeps = undefined
+  stores.mustHave(t, { a: 'file' })
+  t.same([stores.metric(3, 'ingests_total'), stores.snapshots], [2, 0])
+})
+
+await t.test('a replica without the file neither collects entries that it cannot apply, nor prevents an election', async t => {
+  const stores = new Importing({ applyPendingBytesMax: 100_000 })
+  const other = stores.splitOff('m')
+  stores.kill(stores.on(3))
+  stores.ingest(rowsOf('file', 'x'))
+  for (let at = 0; at < 20; at++) stores.mustPut(`x${at}`, 'v'.repeat(10_000))
+  stores.world.runFor(15_000)
+  stores.kill(stores.on(2))
+  stores.start(stores.on(3))
+  stores.remove(1, 2)
+  stores.lead(other, 3)
+  stores.mustPut('a', 'other')
+  stores.must('the rows', () => stores.row(stores.on(3), 'x') === 'file')
+  stores.kill(stores.on(1))
+  stores.start(stores.on(1))
+  stores.mustPut('y', 'after')
+  t.same(stores.fatal, [])
+})
+
+await t.test('a follower that has lost a file of an entry in its log gets a snapshot', async t => {
+  const stores = new Importing()
+  const { ingestFiles: files } = stores.on(3).engine!
+  const [ingest, held] = [files.ingest.bind(files), [] as (() => void)[]]
+  files.ingest = (...call) => { held.push(() => { ingest(...call) }) }
+  t.match(stores.ingest(rowsOf('file', 'a')), { ok: true })
+  stores.must('the removal', () => [1, 2].every(store => stores.metric(store, 'ingest_staged_files') === 0))
+  for (const file of files.list()) files.remove(file)
+  files.ingest = ingest
+  for (const run of held) run()
+  stores.mustPut('b', 'after')
+  stores.mustHave(t, { a: 'file', b: 'after' })
+  t.ok(stores.snapshots > 0)
+})
+
+await t.test('a follower accepts an entry without effect although its file is gone', async t => {
+  const stores = new Importing({ electionTicksMin: 300 })
+  stores.kill(stores.on(3))
+  const prepared = stores.prepare(rowsOf('v', 'a', 'z'))
+  stores.keeps = ({ message }) => message.type === MessageType.AppendResponse
+  stores.on(1).store!.splitRegion(stores.context(stores.region()), [utf8('m')], () => {})
+  stores.world.runFor(50)
+  stores.world.at(stores.world.nowMs + 20, () => { stores.keeps = undefined })
+  t.match(stores.propose(prepared), { error: { kind: 'EpochNotMatch' } })
+  stores.world.runFor(10_000)
+  stores.start(stores.on(3))
+  stores.mustPut('z', 'after')
+  stores.mustHave(t, { a: undefined, z: 'after' })
+})
+
+await t.test('a bad record fails one ingest, and leaves the region open', async t => {
+  const stores = new Importing()
+  const { store, engine } = stores.elect()
+  let bars = 0
+  const handler = ingestFiles({
+    store: store!, watchRefusal: () => undefined, checkTs: (_ts, done) => { done({ ok: true, value: {} }) },
+    bar: () => {
+      bars++
+      return { isDisturbed: () => false, lift: () => { bars-- } }
+    },
+  })
+  const ingest = (records: Uint8Array): Outcome<unknown> => {
+    const staged = stores.stage(records)
+    const context = stores.context(stores.region())
+    return staged.ok ? stores.wait(done => { handler({ context, fileIds: [staged.value] }, done, {} as RpcHandlerContext) }) : staged
+  }
+  engine!.write(new BatchWriter().put(Cf.Lock, encodeBytes(utf8('a')), utf8('junk')).finish())
+  t.match(ingest(version('a', 5n, WriteType.Put)), { error: { reason: /not a lock record/ } })
+  const withZero = Buffer.concat([version('b', 0n, WriteType.Put), version('c', 5n, WriteType.Put)])
+  t.match(ingest(withZero), { error: { reason: /commit timestamp 0/ } })
+  t.match(ingest(version('b', 5n, WriteType.Put)), { ok: true })
+  t.equal(bars, 0)
 })

@@ -6,6 +6,7 @@ import type { KeyRange } from '../../common/key-range.js'
 import { haveMajority, sameEpoch } from '../../common/region.js'
 import type { PeerRef, Region } from '../../common/region.js'
 import { err, ok } from '../../common/result.js'
+import { tsZero } from '../../common/ts-codec.js'
 import type { StagedFile } from '../../engine/api.js'
 import type { RequestContext, Requests } from '../../wire/messages.js'
 import type { RegionStore } from '../api.js'
@@ -59,7 +60,8 @@ export class IngestProposal implements PreparedIngest {
     this.#region = peer.region!
     this.#term = peer.node.term
     this.#deadlineMs = this.#nowMs + (context.timeoutMs > 0 ? context.timeoutMs : storeLimits.requestTimeoutMs)
-    this.files = held.map(({ file }) => file)
+    // Through the log, long values must arrive before the commit records that point to them.
+    this.files = held.map(({ file }) => file).sort((left, right) => Number(left.newestTs !== tsZero) - Number(right.newestTs !== tsZero))
     this.range = rangeOfFiles(this.files)
   }
 

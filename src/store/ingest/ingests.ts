@@ -12,6 +12,7 @@ import type { DiskWatch } from '../health/disk-watch.js'
 import { leaderFor } from '../requests.js'
 import { SnapshotRequests } from '../snapshot/snapshot-requests.js'
 import type { Done, FileTarget, FileUpload, PreparedIngest, StoreIngests } from './api.js'
+import { AppendGate } from './append-gate.js'
 import { checkDeletedKeys } from './deleted-keys.js'
 import { FileFetches } from './file-fetches.js'
 import { IngestApply } from './ingest-apply.js'
@@ -37,6 +38,7 @@ export class Ingests implements StoreIngests {
   readonly #uploads: Uploads
   readonly #fetches: FileFetches
   readonly snapshots: SnapshotRequests
+  readonly gate: AppendGate
   readonly apply: IngestApply
   readonly handlers: StoreIngests['handlers']
 
@@ -48,6 +50,7 @@ export class Ingests implements StoreIngests {
     const fetches = this.#fetches = new FileFetches(shared, files, this.#uploads)
     const snapshots = this.snapshots = new SnapshotRequests(shared, markDirty)
     this.apply = new IngestApply({ ...ports, files, fetches, snapshots })
+    this.gate = new AppendGate({ shared, files, fetches, snapshots })
     shared.ingests = this.apply
     this.handlers = {
       PrepareIngest: (...call) => { shared.guarded(() => { this.#prepareReplica(...call) }) },

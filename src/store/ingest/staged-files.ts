@@ -1,5 +1,5 @@
 import { ByteReader, ByteWriter } from '../../common/byte-codec.js'
-import { equalBytes, toHex } from '../../common/bytes.js'
+import { toHex } from '../../common/bytes.js'
 import { regionId } from '../../common/ids.js'
 import type { LogIndex } from '../../common/ids.js'
 import type { StagedFile } from '../../engine/api.js'
@@ -21,6 +21,8 @@ export interface HeldFile {
   touchedAtMs: number
   /** A leader may propose an ingest of the file after this log index, so an entry at or below the index is not the file's last use. */
   promisedAfter: number | undefined
+  /** It is from before the last restart, so its promises are unknown, and only the log can show that it is not needed. */
+  readonly isRecovered: boolean
   /** This replica has ingested it. */
   isSpent: boolean
   /** The local leader is preparing or proposing it. */
@@ -38,8 +40,8 @@ export interface HeldFile {
 export class StagedFiles {
   readonly #shared: StoreShared
   readonly #byName = new Map<string, HeldFile>()
-  /** The latest file with each id. */
-  readonly #byId = new Map<string, HeldFile>()
+  /** The files with each id, the latest last. */
+  readonly #byId = new Map<string, readonly HeldFile[]>()
   #bytes = 0
 
   constructor(shared: StoreShared) { this.#shared = shared }
@@ -47,9 +49,9 @@ export class StagedFiles {
   get count(): number { return this.#byName.size }
   get bytes(): number { return this.#bytes }
 
-  load(): void { for (const file of this.#shared.engine.ingestFiles.list()) this.add(file) }
+  load(): void { for (const file of this.#shared.engine.ingestFiles.list()) this.add(file, true) }
 
-  add(file: StagedFile): void {
+  add(file: StagedFile, isRecovered = false): void {
     const label = new ByteReader(file.label, 'label of a staged file', 'wide')
     label.uint()
     const id = label.bytes()
@@ -59,7 +61,7 @@ export class StagedFiles {
     if (held === undefined) {
       held = {
         file, id, name, target, touchedAtMs: 0, promisedAfter: undefined, isSpent: false, isInUse: false, expiredAt: undefined,
-        removal: undefined,
+        removal: undefined, isRecovered,
       }
       this.#byName.set(toHex(name), held)
       this.#bytes += file.bytes
@@ -68,12 +70,14 @@ export class StagedFiles {
       held.isSpent = false
       if (held.promisedAfter === undefined) held.target = target
     }
-    this.#byId.set(toHex(id), held)
+    this.#byId.set(toHex(id), [...this.#namesakes(held), held])
     this.touch(held)
   }
 
   get(name: Uint8Array): HeldFile | undefined { return this.#byName.get(toHex(name)) }
-  withId(id: Uint8Array): HeldFile | undefined { return this.#byId.get(toHex(id)) }
+  withId(id: Uint8Array): HeldFile | undefined { return this.#byId.get(toHex(id))?.at(-1) }
+  /** The other files with its id. */
+  #namesakes(held: HeldFile): HeldFile[] { return this.#byId.get(toHex(held.id))?.filter(other => other !== held) ?? [] }
 
   /** Restarts the file's idle time, and cancels its removal. */
   touch(held: HeldFile): void {
@@ -94,10 +98,10 @@ export class StagedFiles {
     if (index <= (held.promisedAfter ?? 0)) return
     held.isSpent = true
     held.promisedAfter = undefined
-    if (!isKept) this.#release(held)
+    if (!isKept && !held.isRecovered) this.#release(held)
     // Release other files with the same id. The client's upload to this replica may differ from the leader's, as in expiry times.
-    for (const other of this.#byName.values()) {
-      if (other !== held && other.promisedAfter === undefined && !other.isSpent && equalBytes(other.id, held.id)) this.#release(other)
+    for (const other of this.#namesakes(held)) {
+      if (other.promisedAfter === undefined && !other.isSpent && !other.isRecovered) this.#release(other)
     }
   }
 
@@ -110,7 +114,7 @@ export class StagedFiles {
   #isOrphan(held: HeldFile, nowMs: number): boolean {
     const { peers, config } = this.#shared
     const isIdle = nowMs - held.touchedAtMs >= config.ingestIdleMs
-    if (held.isSpent) return isIdle || this.#bytes > config.stagedBytesMax / 2
+    if (held.isSpent && !held.isRecovered) return isIdle || this.#bytes > config.stagedBytesMax / 2
     const peer = peers.get(held.target.regionId)
     if (peer?.state === undefined) return isIdle
     if (peer.state.region.epoch.version > held.target.version) return true
@@ -130,7 +134,9 @@ export class StagedFiles {
   drop(held: HeldFile): void {
     if (this.get(held.name) !== held) return
     this.#byName.delete(toHex(held.name))
-    if (this.withId(held.id) === held) this.#byId.delete(toHex(held.id))
+    const others = this.#namesakes(held)
+    if (others.length === 0) this.#byId.delete(toHex(held.id))
+    else this.#byId.set(toHex(held.id), others)
     this.#bytes -= held.file.bytes
     this.#shared.engine.ingestFiles.remove(held.file)
   }

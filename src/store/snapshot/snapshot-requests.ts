@@ -1,4 +1,4 @@
-import type { PeerId } from '../../common/ids.js'
+import type { LogIndex, PeerId } from '../../common/ids.js'
 import { haveMajority } from '../../common/region.js'
 import { err, ok } from '../../common/result.js'
 import { MessageType } from '../../raft/types.js'
@@ -51,9 +51,11 @@ export class SnapshotRequests {
     return false
   }
 
-  /** Call it repeatedly while the replica needs a snapshot. */
-  ask(peer: Peer): void {
-    const { regionId, peerId, leaderRef, state, node: { lastIndex } } = peer
+  /** Call it repeatedly while the replica needs a snapshot. @param stopsAt  it accepts no later entry anyway, and needs no pause */
+  ask(peer: Peer, stopsAt?: LogIndex): void {
+    const { regionId, peerId, leaderRef, node } = peer
+    const lastIndex = Math.min(node.lastIndex, stopsAt ?? Infinity) as LogIndex
+    const state = stopsAt === undefined ? peer.state : undefined
     const channel = leaderRef && this.#shared.deps.bulkChannel(leaderRef.storeId)
     if (channel === undefined || peer.isInstalling || this.#asking.has(peer)) return
     this.#asking.add(peer)

@@ -14,7 +14,7 @@ import { afterVersions, engineKeyOfVersion } from '../../mvcc/keys.js'
 import { unknownChange } from '../../mvcc/last-change.js'
 import { decodeLock, encodeLock } from '../../mvcc/lock.js'
 import { decodeWrite, encodeWrite, lastChangeAt } from '../../mvcc/write.js'
-import { readLater } from '../../store/api.js'
+import { readFailure, readLater } from '../../store/api.js'
 import type { PreparedIngest, StoreApi } from '../../store/api.js'
 import type { RpcHandler } from '../../transport/api.js'
 import type { RequestContext } from '../../wire/messages.js'
@@ -116,7 +116,12 @@ class VersionIngest {
           else if (cf === Cf.Lock) this.#erase(Cf.Write, this.#span.start)
           else this.#propose()
         }
-        const records = this.#withoutPointers(cf, rows)
+        let records: Uint8Array
+        try {
+          records = this.#withoutPointers(cf, rows)
+        } catch (error) {
+          return this.#fail(err(readFailure(view, error)))
+        }
         if (this.#bar!.isDisturbed()) this.#fail(deleting)
         else if (records.length === 0) goOn(ok(undefined))
         else store.write(this.#context, range, records, goOn, { term: view.term })

@@ -1,0 +1,89 @@
+import { StorageError } from '../../common/errors.js'
+import { logIndex } from '../../common/ids.js'
+import type { StoreId } from '../../common/ids.js'
+import { epochIsStale } from '../../common/region.js'
+import { MessageType } from '../../raft/types.js'
+import type { Entry } from '../../raft/types.js'
+import type { RaftEnvelope } from '../../wire/messages.js'
+import { readEntryHeader } from '../apply/entry.js'
+import type { Peer } from '../peer/peer.js'
+import type { IngestApplyPorts } from './ingest-apply.js'
+import { decodeIngest, isIngest } from './ingest-entry.js'
+import { ingestLimits } from './limits.js'
+
+type Ports = Pick<IngestApplyPorts, 'shared' | 'files' | 'fetches' | 'snapshots'>
+
+/**
+ * A follower accepts an ingest entry only when it has the files. A log that it cannot apply could otherwise become the longest, or be
+ * needed for every commit: no Raft snapshot could replace it then, and its unapplied membership changes would prevent any election.
+ */
+export class AppendGate {
+  readonly #ports: Ports
+  /** The followers that are fetching files, or pausing after a failure. */
+  readonly #fetching = new WeakSet<Peer>()
+  /** The entry for which each follower has logged a missing file. */
+  readonly #logged = new WeakMap<Peer, number>()
+
+  constructor(ports: Ports) { this.#ports = ports }
+
+  /**
+   * Sees every Raft message. The leader sends the entries that were cut off again, as it does after a loss.
+   * @returns the part that may be stepped, or undefined
+   */
+  // Hot path: measure changes with bench put.
+  admitted(envelope: RaftEnvelope): RaftEnvelope | undefined {
+    const { message } = envelope
+    const { entries } = message
+    for (let at = 0; at < entries.length; at++) {
+      if (!isIngest(entries[at]!) || this.#accepts(envelope, entries[at]!)) continue
+      return at === 0 ? undefined : { ...envelope, message: { ...message, entries: entries.slice(0, at) } }
+    }
+    return envelope
+  }
+
+  #accepts({ regionId, from, message }: RaftEnvelope, entry: Entry): boolean {
+    const { shared: { peers, log }, files } = this.#ports
+    const peer = peers.get(regionId)
+    // Raft rejects these, or has the entry.
+    if (peer?.state === undefined || peer.peerId !== message.to || message.type !== MessageType.Append) return true
+    const { node, state: { region } } = peer
+    if (message.term < node.term || message.index > node.lastIndex || entry.index <= node.committed) return true
+    if (log.term(regionId, entry.index) === entry.term) return true
+    const ingest = decoded(entry)
+    // The entry will have no effect, and its files may be gone everywhere.
+    if (ingest === undefined || epochIsStale(ingest.epoch, region.epoch)) return true
+    const target = { regionId, version: ingest.epoch.version }
+    const held = ingest.names.flatMap(name => files.get(name) ?? [])
+    for (const one of held) files.promise(one, target, entry.index - 1)
+    if (held.length === ingest.names.length) return true
+    if (!this.#fetching.has(peer)) this.#fetch(peer, from.storeId, entry.index, ingest)
+    return false
+  }
+
+  #fetch(peer: Peer, leader: StoreId, index: number, { names, epoch: { version } }: Ingest): void {
+    const { shared, fetches, snapshots } = this.#ports
+    const { regionId } = peer
+    const others = peer.region!.peers.map(({ storeId }) => storeId).filter(id => id !== shared.deps.storeId && id !== leader)
+    this.#fetching.add(peer)
+    fetches.run({ names, target: { regionId, version }, sources: [leader, ...others], isCommitted: true }, hasAll => {
+      if (hasAll || peer.isRemoved || peer.node.committed >= index) return void this.#fetching.delete(peer)
+      const advice = 'it keeps asking the other replicas, and requests a Raft snapshot'
+      if (this.#logged.get(peer) !== index) shared.env.log('warn', 'ingest.file-missing', { region: regionId, index, advice })
+      this.#logged.set(peer, index)
+      snapshots.ask(peer, logIndex(index - 1))
+      shared.later(ingestLimits.retryMs, () => { this.#fetching.delete(peer) })
+    })
+  }
+}
+
+type Ingest = ReturnType<typeof decodeIngest> & Pick<ReturnType<typeof readEntryHeader>, 'epoch'>
+
+/** undefined: it is malformed, which is for the peer to notice. */
+function decoded({ data }: Entry): Ingest | undefined {
+  try {
+    return { ...decodeIngest(data), epoch: readEntryHeader(data).epoch }
+  } catch (error) {
+    if (error instanceof StorageError) return undefined
+    throw error
+  }
+}
