@@ -6,6 +6,7 @@
 #include <deque>
 #include <map>
 #include <mutex>
+#include <stdexcept>
 #include <thread>
 #include <utility>
 
@@ -114,6 +115,8 @@ class FileThreads {
       Fields result;
       try {
         if (const Status status = Run(worker, job, &result); !status.ok()) job.failure = Failure::Of(status);
+      } catch (const std::length_error& error) {
+        job.failure = Failure::Of(Code::invalid, error.what());
       } catch (const std::exception& error) {
         job.failure = Failure::Of(Code::io, error.what());
       }

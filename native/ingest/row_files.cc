@@ -1,11 +1,15 @@
 #include "row_files.h"
 
+#include <rocksdb/cache.h>
+#include <rocksdb/memory_allocator.h>
 #include <rocksdb/snapshot.h>
+#include <rocksdb/table.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <cerrno>
 #include <map>
+#include <stdexcept>
 #include <utility>
 
 #include "../common/bytes.h"
@@ -20,6 +24,10 @@ using rocksdb::Status;
 
 /** A compaction takes a file as a whole, and its index and filter are in memory until it is finished. */
 constexpr uint64_t kPartBytesMax = uint64_t{64} << 20;
+/** Bounds them for rows that compress well. */
+constexpr uint64_t kPartRowBytesMax = uint64_t{256} << 20;
+/** Of a file from elsewhere. A block of TiKV has 32 KiB or one value, and an index a few MiB. */
+constexpr size_t kBlockBytesMax = size_t{64} << 20;
 /** Fewer rows are written as a batch, because thousands of small tables would leave as many files. */
 constexpr uint64_t kSmallIngestBytes = uint64_t{128} << 10;
 
@@ -37,6 +45,25 @@ std::unique_ptr<rocksdb::SstFileWriter> NewSstWriter(Engine* engine, RowKind kin
   rocksdb::ColumnFamilyHandle* family = engine->Family(FamilyOf(kind));
   const rocksdb::Options options = engine->db()->GetOptions(family);
   return std::make_unique<rocksdb::SstFileWriter>(rocksdb::EnvOptions(options), options, family, /*invalidate_page_cache=*/false);
+}
+
+/** RocksDB allocates whatever size a file states for a block. An exception is the only way in which an allocator can refuse. */
+class BoundedBlocks : public rocksdb::MemoryAllocator {
+ public:
+  const char* Name() const override { return "karst.BoundedBlocks"; }
+  void* Allocate(size_t size) override {
+    if (size <= kBlockBytesMax) return new char[size];
+    throw std::length_error("it has a block of " + std::to_string(size) + " bytes, at most " + std::to_string(kBlockBytesMax));
+  }
+  void Deallocate(void* block) override { delete[] static_cast<char*>(block); }
+};
+
+rocksdb::Options ReaderOptions(SstRows::Origin origin) {
+  rocksdb::BlockBasedTableOptions table;
+  table.block_cache = rocksdb::NewLRUCache(0, 0, false, 0.0, origin == SstRows::kOwn ? nullptr : std::make_shared<BoundedBlocks>());
+  rocksdb::Options options;
+  options.table_factory.reset(rocksdb::NewBlockBasedTableFactory(table));
+  return options;
 }
 
 /** Names for the files that RocksDB moves in. The engine deletes those that a crash leaves behind. */
@@ -96,15 +123,17 @@ Status RowFileWriter::Add(RowKind kind, const Slice& key, const Slice& value) {
   if (kind == kCommits) {
     if (key.size() <= kTimestampBytes) return Status::InvalidArgument("a commit record has no timestamp");
     const uint64_t ts = ~__builtin_bswap64(Load<uint64_t>(key.data() + key.size() - kTimestampBytes));
+    if (ts == 0) return Status::InvalidArgument("a row has the commit timestamp 0");
     oldestTs_ = std::min(oldestTs_, ts);
     newestTs_ = std::max(newestTs_, ts);
   }
-  if (parts.open != nullptr && parts.open->FileSize() >= kPartBytesMax) {
+  if (parts.open != nullptr && (parts.open->FileSize() >= kPartBytesMax || parts.openRowBytes >= kPartRowBytesMax)) {
     if (Status status = std::exchange(parts.open, nullptr)->Finish(); !status.ok()) return status;
   }
   if (parts.open == nullptr) {
     if (smallest_.empty() || key.compare(smallest_) < 0) smallest_ = key.ToString();
     parts.open = NewSstWriter(engine_, kind);
+    parts.openRowBytes = 0;
     if (Status status = parts.open->Open(PathOf(kind, parts.count++)); !status.ok()) return status;
   }
   const auto header = HeaderOf(kind, key, value);
@@ -112,6 +141,7 @@ Status RowFileWriter::Add(RowKind kind, const Slice& key, const Slice& value) {
     parts.checksum = Crc32c(piece.data(), piece.size(), parts.checksum);
     bytes_ += piece.size();
   }
+  parts.openRowBytes += key.size() + value.size();
   parts.lastKey.assign(key.data(), key.size());
   return parts.open->Put(key, value);
 }
@@ -154,6 +184,8 @@ Status RowFileWriter::Seal(Fields* summary) {
   return Status::OK();
 }
 
+SstRows::SstRows(Origin origin) : reader_(ReaderOptions(origin)) {}
+
 Status SstRows::Open(const std::string& path) {
   if (Status status = reader_.Open(path); !status.ok()) return status;
   rocksdb::ReadOptions options;
@@ -164,7 +196,7 @@ Status SstRows::Open(const std::string& path) {
 }
 
 Status ReadPart(const Part& part, const Slice& start, size_t bytesMax, std::string* batch, std::string* next) {
-  SstRows rows;
+  SstRows rows(SstRows::kOwn);
   if (Status status = rows.Open(part.path); !status.ok()) return OfPart(part, status);
   next->clear();
   for (rows->Seek(start); rows->Valid(); rows->Next()) {
@@ -185,7 +217,7 @@ Status IngestParts(Engine* engine, const std::vector<Part>& parts, uint64_t byte
   MovedFiles moved(engine);
   std::map<int, rocksdb::IngestExternalFileArg> families;
   for (const Part& part : parts) {
-    SstRows rows;
+    SstRows rows(SstRows::kOwn);
     Status status = rows.Open(part.path);
     if (status.ok()) status = rows.VerifyChecksum();
     if (!status.ok()) return OfPart(part, status);

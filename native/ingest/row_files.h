@@ -43,6 +43,7 @@ class RowFileWriter {
  private:
   struct Parts {
     std::unique_ptr<rocksdb::SstFileWriter> open;
+    uint64_t openRowBytes = 0;
     std::string lastKey;
     uint32_t count = 0;
     uint32_t checksum = 0;
@@ -62,12 +63,15 @@ class RowFileWriter {
 /** An iterator over any SST file, with block checksums verified. */
 class SstRows {
  public:
+  /** With kExternal, any call may throw std::length_error for a block that is too large. */
+  enum Origin : uint8_t { kExternal, kOwn };
+  explicit SstRows(Origin origin = kExternal);
   rocksdb::Status Open(const std::string& path);
   rocksdb::Iterator* operator->() const { return rows_.get(); }
   rocksdb::Status VerifyChecksum() { return reader_.VerifyChecksum(); }
 
  private:
-  rocksdb::SstFileReader reader_{rocksdb::Options()};
+  rocksdb::SstFileReader reader_;
   std::unique_ptr<rocksdb::Iterator> rows_;
 };
 
