@@ -1,5 +1,5 @@
 import { randomBytes } from 'node:crypto'
-import { copyFileSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { copyFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import t from 'tap'
@@ -17,6 +17,8 @@ import { codecOf } from '../../src/gateway/grpc/proto-codec.js'
 import type { Sent } from '../../src/gateway/grpc/proto-codec.js'
 import { startCluster } from '../../src/server/cluster.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
+import { onCluster } from '../backup/kit.js'
+import { rounds } from '../long.js'
 import { answersOf, GrpcClient } from './grpc-client.js'
 
 const anyPort = '127.0.0.1:0'
@@ -178,6 +180,16 @@ await t.test('an ingest into a watched range is refused', async t => {
   await next
 })
 
+await t.test('so is one that arrives between two polls of a watch', async t => {
+  const [start, end, afterKey] = [encodeBytes(keyspace.key('w')), encodeBytes(keyspace.key('x')), new Uint8Array()]
+  const after = await client.pd.tso(1)
+  await waitFor('the refusal', patienceMs, async () => {
+    await onCluster(cluster, link => link.call('KvWatch', 'read', start, context => ({ context, start, end, after, afterKey, wanted: 0n as Ts, waitMs: 0 })))
+    return (await keyspace.import([['w1']]))?.includes('being watched') || undefined
+  })
+  t.equal(await keyspace.import([['x1', 'v']]), undefined)
+})
+
 /** Writes an SST file with TiKV's data prefix. The engine's own writer serves for that: a part of a staged file is a plain SST file. */
 async function writeSst(name: string, rows: readonly (readonly [key: Uint8Array, value: string])[]): Promise<void> {
   const path = mkdtempSync(join(folder, 'writer-'))
@@ -267,4 +279,21 @@ await t.test('a bad backup file is refused with its name, and the speed limit ho
   t.match(await v1.restore('k', [{ name: 'junk_write.sst' }]), /cannot restore .*junk_write.sst/)
   t.ok(performance.now() - sinceMs > 250)
   t.same(await v1.scan('k'), [])
+})
+
+await t.test('a damaged or oversized file is refused, or gives the same rows', async t => {
+  await v1.sst.call('SetDownloadSpeedLimit', { speedLimit: 0n })
+  await writeSst('zero_write.sst', [[versioned(v1.key('l1'), 0), 'D\x00'], [versioned(v1.key('l2'), 400), 'D\x01']])
+  t.match(await v1.restore('l', [{ name: 'zero_write.sst' }]), /commit timestamp 0/)
+  await writeSst('bomb_default.sst', [[versioned(v1.key('l1'), 400), 'v'.repeat(65 << 20)]])
+  t.match(await v1.restore('l', [{ name: 'bomb_default.sst' }]), /bomb_default.sst: it has a block of \d+ bytes, at most 67108864/)
+  await writeSst('good_write.sst', [[versioned(v1.key('l1'), 400), 'P\xac\x02v\x04good']])
+  const good = readFileSync(join(backups, 'good_write.sst'))
+  // From the end, because the footer has no checksum.
+  for (let fromEnd = 1; fromEnd <= rounds(53, good.length); fromEnd += rounds(4, 1)) {
+    writeFileSync(join(backups, 'flipped_write.sst'), good.map((byte, at) => at === good.length - fromEnd ? byte ^ 0xff : byte))
+    const refusal = await v1.restore('l', [{ name: 'flipped_write.sst' }])
+    if (refusal === undefined) t.same(await v1.scan('l'), [['l1', 'good']])
+    else t.match(refusal, /cannot restore .*flipped_write.sst/)
+  }
 })

@@ -20,6 +20,7 @@ import { checkBounds } from '../limits.js'
 import type { LedRegion, ResolvedTs } from '../resolved-ts/resolved-ts.js'
 import type { SafeTs } from '../resolved-ts/safe-ts.js'
 import type { Timestamps } from '../timestamps.js'
+import { RecentRanges } from './recent-ranges.js'
 import { answerBytesMax, watchAnswer, WatchAnswers } from './watch-answers.js'
 import type { AnswerWatch } from './watch-answers.js'
 import { WatchPolls } from './watch-polls.js'
@@ -87,6 +88,7 @@ export class WatchHub implements RegionObserver {
   readonly #ports: WatchPorts
   readonly #answers: WatchAnswers
   readonly #regions = new Map<RegionId, WatchedRegion>()
+  readonly #recent = new RecentRanges()
   #isDue = false
   /** A commit or poll arrived after the timestamp in flight was requested, so another round is needed. */
   #isStirred = false
@@ -105,9 +107,9 @@ export class WatchHub implements RegionObserver {
 
   get #nowMs(): number { return this.#ports.env.clock.monotonicMs() }
 
-  /** Whether an open poll overlaps the span of these wire keys. */
+  /** Whether an open or recently answered poll overlaps the span of these wire keys. */
   isWatched(regionId: RegionId, keys: readonly Uint8Array[]): boolean {
-    const polls = this.#regions.get(regionId)?.polls.all ?? []
+    const polls = [...this.#regions.get(regionId)?.polls.all ?? [], ...this.#recent.all(this.#nowMs)]
     if (polls.length === 0) return false
     const span = rangeOfKeys(keys.map(encodeBytes))
     const end = span.single ? keyAfter(span.start) : span.end
@@ -134,6 +136,7 @@ export class WatchHub implements RegionObserver {
       untilMs: this.#nowMs + Math.min(waitMs, waitMsMax),
       respond: answer => {
         this.#open--
+        this.#recent.add(poll, this.#nowMs)
         respond(answer)
       },
     }
@@ -291,6 +294,7 @@ export class WatchHub implements RegionObserver {
 
   #sweep(): void {
     const nowMs = this.#nowMs
+    this.#recent.sweep(nowMs)
     let bytes = 0
     for (const [regionId, region] of this.#regions) {
       if (region.polls.size === 0 && nowMs - region.usedAtMs > idleMs) {

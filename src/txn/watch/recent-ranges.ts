@@ -1,0 +1,33 @@
+import { textKey } from '../../common/bytes.js'
+
+/** An empty end is open. */
+export interface WatchedRange { readonly start: Uint8Array; readonly end: Uint8Array }
+
+/** A watcher that has not polled again within this time counts as gone. */
+const keptMs = 5_000
+const rangesMax = 16_384
+
+/** The ranges of the polls that were answered lately. Their watchers have no poll open for a moment, but still expect every change. */
+export class RecentRanges {
+  /** The oldest first. */
+  readonly #ranges = new Map<string, WatchedRange & { readonly atMs: number }>()
+
+  add({ start, end }: WatchedRange, nowMs: number): void {
+    const name = `${start.length}:${textKey(start)}${textKey(end)}`
+    this.#ranges.delete(name)
+    if (this.#ranges.size < rangesMax) this.#ranges.set(name, { start, end, atMs: nowMs })
+  }
+
+  /** Call it regularly. */
+  sweep(nowMs: number): void {
+    for (const [name, { atMs }] of this.#ranges) {
+      if (nowMs - atMs < keptMs) return
+      this.#ranges.delete(name)
+    }
+  }
+
+  all(nowMs: number): WatchedRange[] {
+    this.sweep(nowMs)
+    return [...this.#ranges.values()]
+  }
+}
