@@ -1,5 +1,5 @@
 /** DuplicateDetect: TiDB checks a new unique index by looking for keys that were ingested more than once. */
-import { equalBytes } from '../../common/bytes.js'
+import { emptyBytes, equalBytes } from '../../common/bytes.js'
 import type { Ts } from '../../common/ids.js'
 import type { Row } from '../../common/rows.js'
 import { tsMax, tsPrevious } from '../../common/ts-codec.js'
@@ -11,6 +11,7 @@ import type { StoreCalls } from '../kv/store-calls.js'
 import { importCodecOf } from '../keys/import-keys.js'
 
 interface Version extends Row { readonly commitTs: Ts }
+interface OlderValues { readonly found: Version[]; readonly keysRead: number }
 
 /** Read committed ignores locks and the safe point. */
 const readAt = (ts: Ts): ReadAt =>
@@ -32,36 +33,47 @@ export async function* duplicates(calls: StoreCalls, request: DuplicateDetectReq
   for (let start: Uint8Array | undefined = first; start !== undefined && caller().call?.isEnded !== true;) {
     const scan = { context, at: readAt(tsMax), start, end, isReverse: false, rowsMax: 512, keysOnly: keyOnly, sampleStep: 0 } as const
     const page = await calls.ask('KvScan', scan, caller())
-    const histories = withTimestamps(page.rows.unpack(), page.commitTs).map(version => [version])
-    for (let open = histories; open.length > 0;) {
-      open = await extend(calls, context, open.filter(history => history.at(-1)!.commitTs > minCommitTs), caller)
-    }
-    for (const history of histories.filter(({ length }) => length > 1)) {
-      yield history.map(({ key, value, commitTs }) => ({ key: codec.toClient(key), value: keyOnly ? new Uint8Array() : value, commitTs }))
+    const newest = withTimestamps(page.rows.unpack(), page.commitTs).filter(({ commitTs }) => commitTs > minCommitTs)
+    const replacing = await withOlderValue(calls, context, newest, caller)
+    const pairOf = ({ key, value, commitTs }: Version): KvPair =>
+      ({ key: codec.toClient(key), value: keyOnly ? emptyBytes : value, commitTs })
+    // A value at a time, because nothing bounds the history of a key.
+    for (let version of newest.filter(one => replacing.has(one))) {
+      yield [pairOf(version)]
+      while (version.commitTs > minCommitTs && caller().call?.isEnded !== true) {
+        const [older] = (await readOlder(calls, context, [version], caller())).found
+        if (older === undefined) break
+        yield [pairOf(version = older)]
+      }
     }
     start = page.resume as Uint8Array | undefined
   }
 }
 
-/** Appends the next older value to each history, with one read per commit timestamp. @returns the histories that have one */
-async function extend(calls: StoreCalls, context: RequestContext, histories: Version[][], caller: () => Caller): Promise<Version[][]> {
-  const extended: Version[][] = []
-  const groups = new Map<Ts, Version[][]>()
-  for (const history of histories) {
-    const { commitTs } = history.at(-1)!
-    if (!groups.has(commitTs)) groups.set(commitTs, [])
-    groups.get(commitTs)!.push(history)
+/** Reads the values that the first `keysRead` versions replace. @param versions  have one commit timestamp */
+async function readOlder(calls: StoreCalls, context: RequestContext, versions: readonly Version[], caller: Caller): Promise<OlderValues> {
+  const at = readAt(tsPrevious(versions[0]!.commitTs))
+  const { rows, commitTs, keysRead } = await calls.ask('KvGet', { context, at, keys: versions.map(({ key }) => key) }, caller)
+  return { found: withTimestamps(rows.unpack(), commitTs), keysRead }
+}
+
+/** The versions that replace a value, found with one read per commit timestamp. */
+async function withOlderValue(calls: StoreCalls, context: RequestContext, all: Version[], caller: () => Caller): Promise<Set<Version>> {
+  const replacing = new Set<Version>()
+  const groups = new Map<Ts, Version[]>()
+  for (const version of all) {
+    if (!groups.has(version.commitTs)) groups.set(version.commitTs, [])
+    groups.get(version.commitTs)!.push(version)
   }
-  for (const [commitTs, group] of groups) {
+  for (const group of groups.values()) {
     while (group.length > 0) {
-      const found = await calls.ask('KvGet', { context, at: readAt(tsPrevious(commitTs)), keys: group.map(([one]) => one!.key) }, caller())
-      const older = withTimestamps(found.rows.unpack(), found.commitTs)
-      for (const history of group.splice(0, Math.max(1, found.keysRead))) {
-        if (older[0] === undefined || !equalBytes(older[0].key, history[0]!.key)) continue
-        history.push(older.shift()!)
-        extended.push(history)
+      const { found, keysRead } = await readOlder(calls, context, group, caller())
+      for (const version of group.splice(0, Math.max(1, keysRead))) {
+        if (found[0] === undefined || !equalBytes(found[0].key, version.key)) continue
+        found.shift()
+        replacing.add(version)
       }
     }
   }
-  return extended
+  return replacing
 }
