@@ -57,7 +57,7 @@ t.test('the standard ports of two stores', async t => {
   const page = async (address: string, path: string): Promise<unknown> => await (await fetch(`http://${address}${path}`)).json()
   t.match(await page(cluster.stores[0]!.statusAddress, '/config'), {
     coprocessor: { 'region-split-size': '256MiB', 'region-split-keys': 2_560_000 }, 'coprocessor.region-split-size': '256MiB',
-    import: { 'num-threads': 8 },
+    import: { 'num-threads': 2 },
   }, 'TiDB finds the split size, and BR the number of import threads, where TiKV has them')
   t.match(await page(cluster.pdAddresses[0]!, '/status'), { sockets: { library: /^ws$/, fallback: false } }, 'a lone PD uses only ws')
 

@@ -40,8 +40,11 @@ export interface StorePageSource {
 /** PD counts as unreachable after this many heartbeat intervals without a response. */
 const heartbeatsMissedMax = 4
 const cacheKey = 'storage.block-cache.capacity'
-/** BR sends a store 8 downloads at a time for each thread. Without this key it sends none, and waits forever. */
-const importThreads = { 'import.num-threads': 8 }
+/**
+ * BR works on 8 regions of a store at a time for each thread. With more, their first files could expire before their last ones are
+ * staged. Without this key it works on none, and waits forever.
+ */
+const importThreads = { 'import.num-threads': 2 }
 const regionsShownMax = 1_000
 
 export function storePages(source: StorePageSource, metrics: NodeMetrics, standardView = (): KeyView => '1'): StatusPages {
