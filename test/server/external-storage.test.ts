@@ -118,6 +118,13 @@ await t.test('S3', async t => {
   t.match(refused, { ...denied, message: /HTTP 403 AccessDenied/ })
   t.notMatch(inspect(refused, { depth: 9 }), /(key|secret|token)-4711/)
 
+  server.fault = () => errorReply(403, 'AccessDenied', 'long'.repeat(1_000))
+  await t.rejects(storage.read('4/a.sst', 9, signal), { ...denied, message: /^.{1,800}$/ })
+  for (const [status, request] of [[400, () => storage.read('4/a.sst', 9, signal)], [200, () => storage.write('4/a.sst', bytes, signal)]] as const) {
+    server.fault = () => ({ status, body: Buffer.alloc(9 << 20, ' ') })
+    await t.rejects(Promise.all([request()]), { message: /more than 8388608 bytes/ })
+  }
+
   const controller = new AbortController()
   server.fault = () => { controller.abort() }
   await t.rejects(storage.read('4/a.sst', 9, controller.signal), { message: /cancelled/ })
@@ -137,6 +144,8 @@ await t.test('S3', async t => {
   for (const change of [{ prefix: 'ab' }, { prefix: '' }, { bucket: 'other' }, { endpoint: `${server.endpoint}/other` }]) {
     await t.rejects(restricted.open({ ...location, ...change }), outside)
   }
+  const inHostName = { ...location, endpoint: `${server.endpoint}/${bucket}/a`, bucket: 'other', isPathStyle: false }
+  await t.rejects(restricted.open(inHostName), { ...invalid, message: /path-style/ })
   symlinkSync(at('allowed-not'), at('allowed/out'))
   const allowed = await inDirectory(restricted, at('allowed'))
   await allowed.write('4/a.sst', bytes, signal)

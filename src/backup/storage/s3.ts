@@ -38,6 +38,9 @@ const defaultRegion = 'us-east-1'
 const pauseMsMax = 2_000
 /** A connection that is silent for a third of the time limit, and at least for this long, is closed and its request is sent again. */
 const silenceMsMin = 10_000
+/** Of any response but an object. A page of a listing has up to about 1.5 MiB. */
+const documentBytesMax = 8 << 20
+const reasonCharsMax = 500
 /** Allows as many sockets as `--concurrency` can use. */
 const agent = { maxSockets: 64 }
 
@@ -96,6 +99,16 @@ async function md5Of(bytes: Uint8Array): Promise<string> {
   return hash.digest('base64')
 }
 
+/** The client collects a document in memory, however long it is. */
+async function* limitedDocument(body: AsyncIterable<Buffer>): AsyncIterable<Buffer> {
+  let bytes = 0
+  for await (const chunk of body) {
+    bytes += chunk.length
+    if (bytes > documentBytesMax) throw new Error(`the response has more than ${documentBytesMax} bytes`)
+    yield chunk
+  }
+}
+
 const lastName = (key = ''): string => key.split('/').findLast(part => part !== '') ?? ''
 const statusOf = (error: unknown): number | undefined => (error as Partial<S3ServiceException>).$metadata?.httpStatusCode
 
@@ -139,6 +152,12 @@ export class S3Storage implements BackupStorage {
       this.#host = (args.request as { hostname: string }).hostname
       return next(args)
     }, { step: 'finalizeRequest' })
+    this.#client.middlewareStack.add((next, { commandName }) => async args => {
+      const result = await next(args)
+      const response = result.response as { readonly statusCode: number; body: Readable }
+      if (commandName !== 'GetObjectCommand' || response.statusCode >= 300) response.body = Readable.from(limitedDocument(response.body))
+      return result
+    }, { step: 'deserialize', priority: 'low' })
   }
 
   describe(path: string): string { return `s3://${this.#options.bucket}/${this.#options.prefix}${path}` }
@@ -271,7 +290,8 @@ export class S3Storage implements BackupStorage {
   #failure(action: string, path: string, cause: unknown, { abortSignal, failure, secrets }: Attempts): BackupError {
     const { retryMs, advice = commandAdvice } = this.#options
     // A server may quote the request in its error.
-    const reasonFor = (error: unknown): string => [...secrets].reduce((text, secret) => text.replaceAll(secret, '***'), reasonOf(error))
+    const reasonFor = (error: unknown): string =>
+      [...secrets].reduce((text, secret) => text.replaceAll(secret, '***'), reasonOf(error)).substring(0, reasonCharsMax)
     const failed = `cannot ${action} ${this.describe(path)}`
     const status = statusOf(cause)
     if (abortSignal.aborted || (status === undefined && cause === failure)) {
