@@ -33,6 +33,8 @@ export interface MemEngineOptions {
   readonly deferRead?: (run: () => void) => void
   /** Called for each row that is written. The bytes never change afterwards. */
   readonly onPut?: (cf: Cf, key: Uint8Array, value: Uint8Array) => void
+  /** Called with one key of staged files, just before they are ingested. */
+  readonly onIngest?: (key: Uint8Array) => void
   /** The MVCC GC rules. Without them, all versions are kept. */
   readonly versions?: VersionRules
   /** Decides per record whether it is in the files that a compaction covers. Default: all are. */
@@ -99,7 +101,11 @@ export class MemEngine implements Engine {
   }
   readonly #reader = new MemReader(this.#trees, this.#readPort, () => this.#freeze())
   readonly ingestFiles = new MemIngestFiles({
-    later: run => { this.#later(this.#options.deferFlush ?? this.#options.defer, run) }, ingest: rows => { this.#ingest(rows) },
+    later: run => { this.#later(this.#options.deferFlush ?? this.#options.defer, run) },
+    ingest: rows => {
+      this.#options.onIngest?.(rows[0]!.key)
+      this.#ingest(rows)
+    },
   })
 
   constructor(options: MemEngineOptions) {

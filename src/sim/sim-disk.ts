@@ -81,6 +81,7 @@ export class SimDisk {
 
   /** Called for each row written to the engine. */
   onPut: ((cf: Cf, key: Uint8Array, value: Uint8Array) => void) | undefined
+  onIngest: ((key: Uint8Array) => void) | undefined
 
   readonly #random: SimRandom
   readonly #stalls: SimRandom
@@ -189,6 +190,7 @@ export class SimDisk {
       isCold: () => this.#random.chance(coldReadChance),
       versions: versionRules,
       onPut: (cf: Cf, key: Uint8Array, value: Uint8Array) => { this.onPut?.(cf, key, value) },
+      onIngest: (key: Uint8Array) => { this.onIngest?.(key) },
       isCompacted: () => this.#random.chance(metChance),
       deferRead: (run: () => void) => { env.post(this.#readMs(), run) },
     }

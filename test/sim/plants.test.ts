@@ -45,6 +45,17 @@ t.test('cluster level: some that are found soon', async t => {
   }
 })
 
+t.test('cluster level: those of ingest', { skip: !isLong }, async t => {
+  // These seeds ingest often, and their faults are mild enough for most ingests to succeed. The first one usually suffices.
+  const seeds = { 'ingest-no-flush': [183, 9], 'ingest-missing-file': [183, 9, 365, 46], 'ingest-skipped': [365, 9, 46, 183] }
+  for (const [name, candidates] of Object.entries(seeds)) {
+    let found: Hunted | undefined
+    for (const seed of candidates) found ??= hunt(name, '--from', String(seed), '--seeds', '1').find(({ status }) => status === 'found')
+    t.ok(found, name)
+    t.equal(found?.cleanRule, undefined)
+  }
+})
+
 t.test('external injected bugs: one is caught, and each invalid file is explained', async t => {
   const folder = mkdtempSync(join(tmpdir(), 'plants-'))
   const plant = (name: string, text: string): void => { writeFileSync(join(folder, `${name}.toml`), text) }

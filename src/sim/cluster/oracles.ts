@@ -1,10 +1,11 @@
 import type { RegionId, StoreId, Ts } from '../../common/ids.js'
+import { regionContains } from '../../common/region.js'
 import type { PeerRef, PeerRole } from '../../common/region.js'
 import type { LogOp } from '../../engine/log-records.js'
-import { LogStateKind } from '../../engine/api.js'
+import { Cf, LogStateKind } from '../../engine/api.js'
 import { MessageType } from '../../raft/types.js'
 import type { ConfState, Message } from '../../raft/types.js'
-import { decodeLogRecord } from '../../store/apply/state-records.js'
+import { applyKey, decodeApplyState, decodeLogRecord } from '../../store/apply/state-records.js'
 import { isIngest } from '../../store/ingest/ingest-entry.js'
 import type { StoreApi } from '../../store/api.js'
 import type { PeerInfo, RaftEnvelope } from '../../wire/messages.js'
@@ -105,6 +106,18 @@ export class ClusterOracles {
       const isRemoved = record?.state === 'applying' && ops.some(one => one.kind === 'remove' && one.regionId === op.regionId)
       if (isRemoved) this.#amnesic.add(record.peerId)
     }
+  }
+
+  /** Ingested rows are durable at once. A restart must not replay earlier entries over them, or show them at an earlier index. */
+  beforeIngest({ name, engine }: SimDisk, key: Uint8Array): void {
+    const replica = this.audit.look(name, engine, this.view.safePoint()).find(({ region }) => regionContains(region, key))
+    if (replica === undefined) throw new OracleFailure('a file is ingested into a replica', file, name)
+    const { region: { regionId }, appliedIndex } = replica
+    const state = engine.getPersisted(Cf.Raft, applyKey(regionId))
+    const flushed = state && decodeApplyState(state).index
+    if (flushed === appliedIndex) return
+    throw new OracleFailure('the entries before an ingest are flushed', file,
+      `${name}: region ${regionId} is applied to ${appliedIndex}, and flushed to ${flushed ?? 'nothing'}`, [regionId])
   }
 
   onPdSent(node: string, { regionId, message }: RaftEnvelope, disk: SimDisk): void {

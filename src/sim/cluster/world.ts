@@ -213,6 +213,7 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
     }
     disk.quality = { ...disk.quality, inlineBytesMax: this.plan.disk.inlineBytesMax }
     disk.onPut = (cf, key, value) => { this.book.onPut(cf, key, value) }
+    disk.onIngest = key => { this.guarded(() => { this.oracles.beforeIngest(disk, key) }) }
     return disk
   }
 
@@ -380,6 +381,7 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
 
   onFailpoint(_node: SimNode, _name: string): void {
     if (!everyTurn.test(_name)) this.nemesis.onStep(_node, _name)
+    this.#ingester.onFailpoint(_node, _name)
     if (this.isHealed || this.plan.faults.failpointKill === 0) return
     if (this.random.chance(this.plan.faults.failpointKill)) throw new NodeKilled(`fail-point ${_name}`)
   }
