@@ -1,14 +1,13 @@
 /** TiDB's IMPORT INTO and LOAD DATA, of the same CSV files into two equal tables. */
 import { createHash } from 'node:crypto'
-import { createReadStream, writeFileSync } from 'node:fs'
+import { appendFileSync, createReadStream } from 'node:fs'
 import { join } from 'node:path'
 import type { Connection } from 'mysql2/promise'
 import { usableCores } from '../../src/server/process/cpu-limit.js'
 import { TidbProcess, tidbProgram } from '../../src/server/tidb/tidb-process.js'
 import { BenchError } from '../harness/figures.js'
-import { inParallel } from '../harness/processes.js'
 import type { NodeCluster } from '../scale-out/node-cluster.js'
-import { timed, type Timing } from './timing.js'
+import { timed, type Moved } from './timing.js'
 
 export interface ImportPlan {
   readonly cluster: NodeCluster
@@ -18,29 +17,35 @@ export interface ImportPlan {
   readonly step: <T>(what: string, work: () => Promise<T>) => Promise<T>
 }
 
-/** LOAD DATA writes each file in one transaction. */
-export const rowsPerFile = 50_000
+/** Of one LOAD DATA statement, which is one transaction. */
+export const rowsPerLoad = 5_000
+const rowsPerFile = 50 * rowsPerLoad
+/** LOAD DATA starts no statement after this multiple of IMPORT INTO's time. It only slows down as its index grows. */
+const loadTimeFactor = 3
 /** Enough to keep the cores busy while some sessions wait for a commit. */
 export const loadSessions = (): number => 2 * Math.ceil(usableCores())
 const columns = '(id BIGINT PRIMARY KEY, k INT, s VARCHAR(40), KEY k (k))'
 const [factor, modulus] = [7_919, 1_000_003]
 
-/** @returns the files, and what `totals` must find */
-function writeFiles(folder: string, rows: number): { readonly files: readonly string[]; readonly expected: string } {
-  const files: string[] = []
-  let sum = 0n
-  for (let first = 0; first < rows; first += rowsPerFile) {
-    const ids = Array.from({ length: Math.min(rowsPerFile, rows - first) }, (_, at) => first + at)
-    const path = join(folder, `rows.${String(files.length).padStart(6, '0')}.csv`)
-    writeFileSync(path, ids.map(id => `${id},${id * factor % modulus},${createHash('md5').update(String(id)).digest('hex')}\n`).join(''))
-    files.push(path)
-    sum += BigInt(ids.reduce((total, id) => total + id, 0))
+/** The rows of one LOAD DATA statement. Both offsets are inclusive. */
+interface Slice { readonly path: string; readonly start: number; readonly end: number }
+
+function writeFiles(folder: string, rows: number): Slice[] {
+  const slices: Slice[] = []
+  for (let first = 0; first < rows; first += rowsPerLoad) {
+    const ids = Array.from({ length: Math.min(rowsPerLoad, rows - first) }, (_, at) => first + at)
+    const text = ids.map(id => `${id},${id * factor % modulus},${createHash('md5').update(String(id)).digest('hex')}\n`).join('')
+    const path = join(folder, `rows.${String(Math.floor(first / rowsPerFile)).padStart(6, '0')}.csv`)
+    const start = first % rowsPerFile === 0 ? 0 : slices.at(-1)!.end + 1
+    appendFileSync(path, text)
+    slices.push({ path, start, end: start + text.length - 1 })
   }
-  return { files, expected: [rows, sum, rows].join() }
+  return slices
 }
 
 /** Checks every row against the formula that produced it, through the table and through its index. @throws BenchError */
-async function checkTable(sql: Connection, table: string, expected: string): Promise<void> {
+async function checkTable(sql: Connection, table: string, rows: number): Promise<void> {
+  const expected = [rows, BigInt(rows) * BigInt(rows - 1) / 2n, rows].join()
   const isRight = `k = id * ${factor} % ${modulus}`
   for (const [hint, condition] of [['USE INDEX ()', `${isRight} AND s = MD5(id)`], ['USE INDEX (k)', isRight]]) {
     const [found] = await sql.query(`SELECT COUNT(*), SUM(id), SUM(${condition}) FROM ${table} ${hint}`)
@@ -48,7 +53,21 @@ async function checkTable(sql: Connection, table: string, expected: string): Pro
   }
 }
 
-export async function measureImport({ cluster, folder, rows, signal, step }: ImportPlan): Promise<readonly [Timing, Timing]> {
+/** @returns how many of the slices it has loaded, from the first on */
+async function load(sessions: readonly Connection[], slices: readonly Slice[], secondsMax: number): Promise<number> {
+  const sql = 'LOAD DATA LOCAL INFILE \'rows.csv\' INTO TABLE loaded FIELDS TERMINATED BY \',\''
+  const untilMs = performance.now() + 1_000 * secondsMax
+  let next = 0
+  await Promise.all(sessions.map(async session => {
+    while (next < slices.length && performance.now() < untilMs) {
+      const { path, start, end } = slices[next++]!
+      await session.query({ sql, infileStreamFactory: () => createReadStream(path, { start, end }) })
+    }
+  }))
+  return next
+}
+
+export async function measureImport({ cluster, folder, rows, signal, step }: ImportPlan): Promise<readonly [Moved, Moved]> {
   const mysql = await import('mysql2/promise').then(module => module.default, () => undefined)
   if (mysql === undefined) throw new BenchError('the part import needs the package mysql2')
   // IMPORT INTO must not look for the metadata service of a cloud.
@@ -58,7 +77,7 @@ export async function measureImport({ cluster, folder, rows, signal, step }: Imp
   const kill = (): void => { void tidb.kill() }
   signal.addEventListener('abort', kill)
   try {
-    const { files, expected } = writeFiles(folder, rows)
+    const slices = writeFiles(folder, rows)
     await step('starting TiDB', () => tidb.ready())
     while (sessions.length < loadSessions()) {
       const session = await mysql.createConnection({ host: '127.0.0.1', port: tidb.port, user: 'root', database: 'test', rowsAsArray: true })
@@ -67,21 +86,19 @@ export async function measureImport({ cluster, folder, rows, signal, step }: Imp
     const sql = sessions[0]!
     // Otherwise the statistics of the first table would be collected while the second one is measured.
     await sql.query('SET GLOBAL tidb_enable_auto_analyze = OFF')
-    const measure = async (what: string, table: string, work: () => Promise<unknown>): Promise<Timing> => {
+    const measure = async (what: string, table: string, work: () => Promise<number>): Promise<Moved> => {
       await sql.query(`CREATE TABLE ${table} ${columns}`)
-      const timing = await step(what, () => timed(cluster, folder, work, [tidb.pid!]))
-      await step('checking the table', () => checkTable(sql, table, expected))
-      return timing
+      let amount = 0
+      const timing = await step(what, () => timed(cluster, folder, async () => { amount = await work() }, [tidb.pid!]))
+      await step('checking the table', () => checkTable(sql, table, amount))
+      return { ...timing, amount }
     }
-    const imported = await measure('IMPORT INTO', 'imported', () =>
-      sql.query(`IMPORT INTO imported FROM ${sql.escape(join(folder, 'rows.*.csv'))} WITH thread = ${Math.ceil(usableCores())}`))
-    const free = [...sessions]
-    const loaded = await measure('LOAD DATA', 'loaded', () => inParallel(files.length, sessions.length, async at => {
-      const session = free.pop()!
-      const statement = 'LOAD DATA LOCAL INFILE \'rows.csv\' INTO TABLE loaded FIELDS TERMINATED BY \',\''
-      await session.query({ sql: statement, infileStreamFactory: () => createReadStream(files[at]!) })
-      free.push(session)
-    }))
+    const imported = await measure('IMPORT INTO', 'imported', async () => {
+      await sql.query(`IMPORT INTO imported FROM ${sql.escape(join(folder, 'rows.*.csv'))} WITH thread = ${Math.ceil(usableCores())}`)
+      return rows
+    })
+    const loaded = await measure('LOAD DATA', 'loaded', async () =>
+      Math.min(rows, rowsPerLoad * await load(sessions, slices, loadTimeFactor * imported.seconds)))
     return [loaded, imported]
   } finally {
     signal.removeEventListener('abort', kill)

@@ -11,12 +11,12 @@ import { openCpuCaps, pinToCores } from '../scale-out/cpu-caps.js'
 import { NodeCluster } from '../scale-out/node-cluster.js'
 import { patientElections, type ScaleOutOptions } from '../scale-out/run.js'
 import { backupCommand, checkBackup } from './backups.js'
-import { loadSessions, measureImport, rowsPerFile } from './import.js'
+import { loadSessions, measureImport, rowsPerLoad } from './import.js'
 import { spreadLeaders } from './leaders.js'
 import type { BulkPart } from './parts.js'
 import { sectionOf, verdictOf, type PartResult } from './report.js'
 import { Rows, rowsPerTxn, writers } from './rows.js'
-import { timed, type Timing } from './timing.js'
+import { timed, type Moved } from './timing.js'
 
 const defaults = { rows: 5_000_000, valueBytes: 1_000, rounds: 1 }
 /** Each store's cap, as a share of all cores. It is at most half a core, because a store exports on two threads. */
@@ -39,7 +39,7 @@ export async function runBulk(parts: readonly BulkPart[], options: ScaleOutOptio
   if (!run.results.every(result => verdictOf(result).isMet)) process.exitCode = 1
 }
 
-const middleOf = (timings: readonly Timing[]): Timing =>
+const middleOf = (timings: readonly Moved[]): Moved =>
   timings.toSorted((left, right) => left.seconds - right.seconds)[timings.length >> 1]!
 
 class Bulk {
@@ -78,11 +78,9 @@ class Bulk {
     return work()
   }
 
-  #timed(what: string, cluster: NodeCluster, work: () => Promise<unknown>): Promise<Timing> {
-    return this.#step(what, () => timed(cluster, this.#folder, work))
+  async #timed(what: string, cluster: NodeCluster, work: () => Promise<unknown>): Promise<Moved> {
+    return { ...await this.#step(what, () => timed(cluster, this.#folder, work)), amount: this.#rows.bytes / 2 ** 20 }
   }
-
-  get #mib(): Pick<PartResult, 'amount' | 'unit'> { return { amount: this.#rows.bytes / 2 ** 20, unit: 'MiB' } }
 
   /** Runs `use` on a new, empty cluster of three nodes. */
   async #onCluster<T>(storesPerNode: number, settings: readonly string[], use: (cluster: NodeCluster) => Promise<T>): Promise<T> {
@@ -99,7 +97,7 @@ class Bulk {
     }
   }
 
-  #create(what: string, cluster: NodeCluster, location: string, program?: string): Promise<Timing> {
+  #create(what: string, cluster: NodeCluster, location: string, program?: string): Promise<Moved> {
     return this.#timed(what, cluster, () => backupCommand(cluster, ['create', location, '--rate', '0'], this.#signal, program))
   }
 
@@ -107,12 +105,12 @@ class Bulk {
     return this.#step('checking the backup', () => checkBackup(location, this.#rows, this.#options.keyspace, this.#signal))
   }
 
-  #restore(cluster: NodeCluster): Promise<Timing> {
+  #restore(cluster: NodeCluster): Promise<Moved> {
     return this.#timed('restoring', cluster, () => backupCommand(cluster, ['restore', this.#location], this.#signal))
   }
 
   /** @returns the timing of the transactions */
-  async #writeAndBackUp(cluster: NodeCluster, comparesCommand: boolean): Promise<Timing> {
+  async #writeAndBackUp(cluster: NodeCluster, comparesCommand: boolean): Promise<Moved> {
     const written = await this.#timed('writing the rows', cluster, () => this.#rows.write(cluster.admin.connection.client, this.#signal))
     const own = await this.#create('backing up', cluster, this.#location)
     await this.#checkBackup(this.#location)
@@ -123,17 +121,17 @@ class Bulk {
     rmSync(location, { recursive: true })
     const perGib = [other, own].map(({ commandCpu }) => (commandCpu * 2 ** 30 / this.#rows.bytes).toPrecision(3))
     this.results.push({
-      part: 'command', names: ['backup, other checkout', 'backup'], timings: [other, own], ...this.#mib,
+      part: 'command', names: ['backup, other checkout', 'backup'], timings: [other, own], unit: 'MiB',
       note: `The commands used ${perGib.join(' and ')} s of CPU time for each GiB, including their start.`,
     })
     return written
   }
 
-  async #compareRestore(cluster: NodeCluster, written: Timing): Promise<void> {
+  async #compareRestore(cluster: NodeCluster, written: Moved): Promise<void> {
     const restored = await this.#restore(cluster)
     await this.#step('checking the rows', () => this.#rows.check(cluster.admin.connection.client, this.#signal))
     this.results.push({
-      part: 'restore', names: ['transactions', 'restore'], timings: [written, restored], ...this.#mib,
+      part: 'restore', names: ['transactions', 'restore'], timings: [written, restored], unit: 'MiB',
       note: `${this.#rows.count.toLocaleString('en')} rows, written in ${writers} transactions of ${rowsPerTxn} at a time. The restore `
         + 'includes its comparison of the cluster with the backup.',
     })
@@ -144,13 +142,13 @@ class Bulk {
     const share = storeCpu ?? Math.min(shareMax, Number((shareOfMachine * usableCores()).toFixed(3)))
     const caps = capWith === 'none' ? undefined : openCpuCaps(share, capWith)
     const location = join(this.#folder, 'capped')
-    const measure = async (cluster: NodeCluster): Promise<{ readonly timing: Timing; readonly led: number }> => {
+    const measure = async (cluster: NodeCluster): Promise<{ readonly timing: Moved; readonly led: number }> => {
       await this.#restore(cluster)
       const led = await this.#step('spreading the leaders', () => spreadLeaders(cluster, this.#rows))
       await this.#create('warming up', cluster, location)
       if (caps !== undefined) pinToCores(cluster.storePids, 0)
       caps?.set(cluster.storePids, share)
-      const timings: Timing[] = []
+      const timings: Moved[] = []
       try {
         while (timings.length < rounds) {
           rmSync(location, { recursive: true })
@@ -172,7 +170,7 @@ class Bulk {
         : used < validity.usedShareMin ? `the three stores used only ${percent(used)} of their caps`
         : Math.min(small.timing.idleShare, large.timing.idleShare) < validity.idleMin ? 'the machine had no idle time' : undefined
       this.results.push({
-        part: 'stores', names: ['backup, 3 stores', 'backup, 6 stores'], timings: [small.timing, large.timing], ...this.#mib, flaw,
+        part: 'stores', names: ['backup, 3 stores', 'backup, 6 stores'], timings: [small.timing, large.timing], unit: 'MiB', flaw,
         note: `${caps === undefined ? 'The stores ran without caps' : `Each store had ${share} of a core for all its threads (${caps.method})`}`
           + `, and led at most ${percent(small.led)} and ${percent(large.led)} of the rows.`,
       })
@@ -185,9 +183,9 @@ class Bulk {
     const { rows } = this.#options
     const timings = await measureImport({ cluster, folder: this.#folder, rows, signal: this.#signal, step: this.#step })
     this.results.push({
-      part: 'import', names: ['LOAD DATA', 'IMPORT INTO'], timings, amount: rows, unit: 'rows',
-      note: `${rows.toLocaleString('en')} rows. LOAD DATA ran in ${loadSessions()} sessions, with ${rowsPerFile.toLocaleString('en')} rows `
-        + 'in each transaction. TiDB counts as the client.',
+      part: 'import', names: ['LOAD DATA', 'IMPORT INTO'], timings, unit: 'rows',
+      note: `IMPORT INTO wrote ${rows.toLocaleString('en')} rows. LOAD DATA wrote ${timings[0].amount.toLocaleString('en')}, in ${
+        loadSessions()} transactions of ${rowsPerLoad.toLocaleString('en')} at a time. TiDB counts as the client.`,
     })
   }
 }

@@ -18,6 +18,9 @@ export interface Timing {
   readonly idleShare: number
 }
 
+/** `amount` is in MiB or in rows. */
+export interface Moved extends Timing { readonly amount: number }
+
 const sum = (values: readonly number[]): number => values.reduce((total, value) => total + value, 0)
 
 /** The CPU time of this process's children that have exited. */
