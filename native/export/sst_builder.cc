@@ -101,10 +101,47 @@ rocksdb::Options TikvOptions(rocksdb::Env* memory) {
   return options;
 }
 
+class StringFile : public rocksdb::WritableFile {
+ public:
+  explicit StringFile(std::string* bytes) : bytes_(bytes) {}
+  using WritableFile::Append;
+  rocksdb::Status Append(const rocksdb::Slice& data) override {
+    // Growing would copy the bytes into new pages again and again. Pages that are never written take no memory.
+    if (bytes_->size() + data.size() > kSmallFileBytes && bytes_->capacity() < kReservedBytes) bytes_->reserve(kReservedBytes);
+    bytes_->append(data.data(), data.size());
+    return rocksdb::Status::OK();
+  }
+  rocksdb::Status Close() override { return rocksdb::Status::OK(); }
+  rocksdb::Status Flush() override { return rocksdb::Status::OK(); }
+  rocksdb::Status Sync() override { return rocksdb::Status::OK(); }
+  uint64_t GetFileSize() override { return bytes_->size(); }
+
+ private:
+  static constexpr size_t kSmallFileBytes = 256U << 10U;
+  static constexpr size_t kReservedBytes = 32U << 20U;
+  std::string* const bytes_;
+};
+
+/** Writes its one file into a string, which can then be passed on without a copy. */
+class StringEnv : public rocksdb::EnvWrapper {
+ public:
+  explicit StringEnv(std::string* bytes) : EnvWrapper(rocksdb::Env::Default()), bytes_(bytes) {}
+  const char* Name() const override { return "karst.StringEnv"; }
+  rocksdb::Status NewWritableFile(const std::string& /*path*/, std::unique_ptr<rocksdb::WritableFile>* file,
+                                  const rocksdb::EnvOptions& /*options*/) override {
+    *file = std::make_unique<StringFile>(bytes_);
+    return rocksdb::Status::OK();
+  }
+  rocksdb::Status DeleteFile(const std::string& /*path*/) override { return rocksdb::Status::OK(); }
+
+ private:
+  std::string* const bytes_;
+};
+
 }  // namespace
 
 rocksdb::Status SstBuilder::Open() {
-  memory_.reset(rocksdb::NewMemEnv(rocksdb::Env::Default()));
+  memory_ = std::make_unique<StringEnv>(&bytes_);
   rocksdb::Options options = TikvOptions(memory_.get());
   options.compression = compression_.type;
   if (compression_.level != 0) options.compression_opts.level = compression_.level;
@@ -122,12 +159,10 @@ rocksdb::Status SstBuilder::Put(const rocksdb::Slice& key, const rocksdb::Slice&
 
 rocksdb::Status SstBuilder::Finish(std::string* bytes) {
   if (writer_ == nullptr) return rocksdb::Status::OK();
-  rocksdb::ExternalSstFileInfo info;
-  rocksdb::Status status = writer_->Finish(&info);
-  bytes->reserve(info.file_size);
-  if (status.ok()) status = rocksdb::ReadFileToString(memory_.get(), kMemoryPath, bytes);
+  rocksdb::Status status = writer_->Finish();
   writer_.reset();
   memory_.reset();
+  *bytes = std::move(bytes_);
   return status;
 }
 

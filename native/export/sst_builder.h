@@ -30,6 +30,7 @@ class SstBuilder {
 
   const Compression compression_;
   const bool hasCommitRecords_;
+  std::string bytes_;
   std::unique_ptr<rocksdb::Env> memory_;
   std::unique_ptr<rocksdb::SstFileWriter> writer_;
 };

@@ -11,7 +11,7 @@ import type { Backend, Consumer } from './backend.js'
 /** Rejects if a request may not use a path. @param path  has no symbolic links @param shown  as the request named it */
 export type PathCheck = (path: string, shown: string) => Promise<void>
 
-const chunkBytes = 256 << 10
+const chunkBytes = 512 << 10
 const asFolder = constants.O_RDONLY | constants.O_DIRECTORY
 /** Opening a named pipe would otherwise block a thread. */
 const asFile = constants.O_RDONLY | constants.O_NONBLOCK | constants.O_NOCTTY
