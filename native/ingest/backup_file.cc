@@ -22,10 +22,11 @@ class BackupReader {
       : file_(file), rules_(rules), writer_(writer), versions_(writer, rules, file.commitTs) {}
 
   Status Run(const std::atomic<bool>& isStopping, std::string* resume) {
+    // The download has checked the SHA-256 of both files, and some builds of RocksDB compute their CRC-32C slowly.
     const std::string first = kDataPrefix + file_.start;
-    if (Status status = keys_.Open(file_.keysPath); !status.ok()) return status;
+    if (Status status = keys_.Open(file_.keysPath, false); !status.ok()) return status;
     if (!file_.valuesPath.empty()) {
-      if (Status status = values_.Open(file_.valuesPath); !status.ok()) return status;
+      if (Status status = values_.Open(file_.valuesPath, false); !status.ok()) return status;
       values_->Seek(first);
     }
     for (keys_->Seek(first); keys_->Valid() && !isStopping; keys_->Next()) {

@@ -9,6 +9,7 @@
 #include <algorithm>
 #include <cerrno>
 #include <map>
+#include <optional>
 #include <stdexcept>
 #include <utility>
 
@@ -186,11 +187,12 @@ Status RowFileWriter::Seal(Fields* summary) {
 
 SstRows::SstRows(Origin origin) : reader_(ReaderOptions(origin)) {}
 
-Status SstRows::Open(const std::string& path) {
+Status SstRows::Open(const std::string& path, bool verifiesBlocks) {
   if (Status status = reader_.Open(path); !status.ok()) return status;
   rocksdb::ReadOptions options;
   options.fill_cache = false;
   options.total_order_seek = true;
+  options.verify_checksums = verifiesBlocks;
   rows_.reset(reader_.NewIterator(options));
   return Status::OK();
 }
@@ -236,7 +238,9 @@ Status IngestParts(Engine* engine, const std::vector<Part>& parts, uint64_t byte
     files.push_back(std::move(one));
   }
   // While a snapshot exists, the files get a new sequence number. With 0, a read that began during the ingest could see only one family.
-  const rocksdb::ManagedSnapshot snapshot(engine->db());
+  // RocksDB later rewrites every file in the lowest level whose number is not 0, so commit records alone do without it.
+  std::optional<rocksdb::ManagedSnapshot> snapshot;
+  if (families.count(kFamilyDefault) > 0) snapshot.emplace(engine->db());
   const Status status = engine->Ingest(files, start, end);
   return status.IsInvalidArgument() ? Status::IOError(status.ToString()) : status;
 }

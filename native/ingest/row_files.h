@@ -60,13 +60,14 @@ class RowFileWriter {
   bool isSealed_ = false;
 };
 
-/** An iterator over any SST file, with block checksums verified. */
+/** An iterator over any SST file. */
 class SstRows {
  public:
   /** With kExternal, any call may throw std::length_error for a block that is too large. */
   enum Origin : uint8_t { kExternal, kOwn };
   explicit SstRows(Origin origin = kExternal);
-  rocksdb::Status Open(const std::string& path);
+  /** @param verifiesBlocks  false if the caller has checked a hash of the whole file */
+  rocksdb::Status Open(const std::string& path, bool verifiesBlocks = true);
   rocksdb::Iterator* operator->() const { return rows_.get(); }
   rocksdb::Status VerifyChecksum() { return reader_.VerifyChecksum(); }
 
