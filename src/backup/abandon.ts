@@ -22,7 +22,7 @@ export interface AbandonOptions extends WorkOptions {
 
 export interface Abandoned {
   readonly name: string
-  /** The keyspaces that were emptied, in words. */
+  /** A description of the keyspaces that were emptied. */
   readonly emptied: readonly string[]
 }
 

@@ -143,7 +143,7 @@ export class ClusterLink {
    */
   exporter(ts: ReadTs): (target: ExportTarget | undefined, range: AskedRange) => Promise<Done<'Export'>> {
     const read = this.#reader(ts, true)
-    // The request includes an upload.
+    // Allow a longer silence, because the request includes an upload.
     const silentMs = Math.max(attemptMs, Math.ceil(this.timeoutMs / 2))
     return (target, range) => read(({ ts: at, resolvedLocks }) =>
       this.call('Export', 'read', range.start, context => ({ target, range: { ...range, context, ts: at, resolvedLocks } }), silentMs))
@@ -200,7 +200,7 @@ export class ClusterLink {
       const below = (end: Uint8Array): Uint8Array[] => wanted.filter(key => end.length === 0 || compareBytes(encodeBytes(key), end) < 0)
       const { value: { rows, commitTs, keysRead } } = await read(at =>
         this.call('KvGet', 'read', encodeBytes(wanted[0]!), (context, { region }) => ({ context, at, keys: below(region.endKey) })))
-      // A copy, so that a few rows do not keep a larger receive buffer alive.
+      // Copy the rows, so that a few of them do not keep a larger receive buffer alive.
       yield { rows: new PackedRows(copyBytes(rows.bytes), rows.length).unpack(), commitTs, bytes: rows.bytes.length }
       from += keysRead
     }

@@ -71,7 +71,7 @@ function segmentsOf({ kind, prefix, files }: Space, { folder }: FileSet): Segmen
 }
 
 interface Digests {
-  /** Of all transactional keys in the range. */
+  /** The digest of all transactional keys in the range. */
   readonly keys: KeyDigest
   /** The number of raw rows, or of rows that have the first step's timestamp. */
   readonly rows: number
@@ -79,7 +79,7 @@ interface Digests {
   readonly isWhole: boolean
 }
 
-/** undefined: the file has no digest, or a store cannot compute one. */
+/** Has the leaders compute a segment's digests. undefined: the file has no digest, or a store cannot compute one. */
 async function digestsOf(link: ClusterLink, { kind, range: { start, end }, file }: Segment, commitTs: Ts): Promise<Digests | undefined> {
   if (file?.rowSum === undefined) return undefined
   const send = link.exporter('latest')
@@ -100,7 +100,10 @@ async function digestsOf(link: ClusterLink, { kind, range: { start, end }, file 
   return { keys, rows: rows.keys, isWhole }
 }
 
-/** Call it before the later steps of a chain overwrite rows of the first. @returns the files that the target holds exactly */
+/**
+ * Verifies the full backup's files by their digests. Call it before later steps of the chain overwrite their rows.
+ * @returns the files that the target holds exactly
+ */
 export async function verifyFirstStep(
   link: ClusterLink, { steps, spaces }: Contents, options: WorkOptions, firstTs: Ts,
 ): Promise<Set<DataFile>> {
@@ -119,7 +122,7 @@ export async function compareTarget(link: ClusterLink, contents: Contents, optio
   const changes = steps.flatMap(({ folder, files }, step) => step === 0 ? [] : files.map(file => ({ step, folder, file })))
   const { stores } = await link.pd.getHealth()
   const tasks = new Tasks(options, segments.length + changes.length, stores.length)
-  // A row expires by the clock of its store.
+  // Get the stores' clock offsets, because a row expires by the clock of its store.
   const clockAheadMs = Math.max(0, ...stores.map(({ stats, silentMs }) => stats.wallMs + silentMs - Date.now())) + expirySlackMs
   const comparer = new Comparer(link, tasks, { ...options, steps: steps.length, clockAheadMs })
   const regions = await link.regions()

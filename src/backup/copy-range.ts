@@ -55,7 +55,7 @@ export async function copyChanges({ link, folder, tasks, ts }: Copy, range: Engi
       addKey(baseDigest, key)
       baseAt++
       if (order === 0) return
-      // A copy, so that a few rows do not keep many pages alive.
+      // Copy the key, so that a few rows do not keep many pages alive.
       await deletes.add([{ key: copyBytes(key), value: emptyBytes }])
     }
   }
@@ -71,7 +71,7 @@ export async function copyChanges({ link, folder, tasks, ts }: Copy, range: Engi
       await puts.add(values.rows)
       await tasks.pace(values.bytes)
     }
-    // The digest would count keys that the backup does not hold.
+    // Fail if a changed row is missing, because the digest would count keys that the backup does not hold.
     if (found < changed.length) {
       throw new BackupError('BaseUnusable', 'keys were destroyed outside transactions while they were being read. Run the command again')
     }

@@ -39,7 +39,7 @@ const fullAdvice = 'Take a full backup'
 export async function createBackup(link: ClusterLink, storage: BackupStorage, options: CreateOptions): Promise<Created> {
   const now = await link.pd.tso(1)
   const clusterId = String(link.pd.clusterId)
-  // This needs the admin role, so a command without it fails before any work or GC barrier.
+  // This check needs the admin role, so a command without that role fails before any work or GC barrier.
   await checkNotRestoring(link)
   const identity = await checkOwner(storage, clusterId)
   const base = options.isIncremental ? await baseOf(storage, clusterId) : undefined
@@ -74,7 +74,7 @@ export async function createBackup(link: ClusterLink, storage: BackupStorage, op
       throw error
     })
     await folder.writeDocument(manifestPath, manifest)
-    // Until here the previous backup is the newest, and the next incremental one needs its hold.
+    // Move the GC hold only now. Until here the previous backup was the newest, and the next incremental one needed its hold.
     if (options.holdMs > 0) await barrier.hold(tsOf(plan.ts), options.holdMs)
     await barrier.drop()
     return { ...summaryOf({ folder, manifest }), isResumed, warnings: access?.warnings ?? [] }

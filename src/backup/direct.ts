@@ -40,7 +40,7 @@ const joined = (parts: readonly Part[]): Part => ({
 
 export interface DirectExport extends Copy {
   readonly access: StoreAccess
-  /** Of an incremental backup's base. */
+  /** The timestamp of an incremental backup's base. */
   readonly sinceTs: Ts | undefined
 }
 

@@ -18,14 +18,14 @@ import type { BackupStorage } from './storage/api.js'
 export const formatVersion = 2
 /** A file is closed when its rows have this size. Backup and restore hold one file per task in memory. */
 export const fileBytes = 4 << 20
-/** The same for the files that stores write. Each costs several syncs, an ingest, and an entry in the manifest. */
+/** The size at which a store closes an SST file. Each file costs several syncs, an ingest, and an entry in the manifest. */
 export const sstFileBytes = 16 << 20
 
 /** put, delete: transactional keys. raw: raw rows in their stored form. etcd: keys of PD's etcd store. */
 export type FileKind = 'put' | 'delete' | 'raw' | 'etcd'
 
 export interface StoredFile {
-  /** The file is named after it. */
+  /** The SHA-256 of the file's contents, after which the file is named. */
   readonly sha256: string
   readonly storedBytes: number
   /** Absent: gzip, written by the command. */
@@ -38,7 +38,7 @@ export interface DataFile extends StoredFile {
   readonly values?: Omit<StoredFile, 'format'>
   readonly bytes: number
   readonly rows: number
-  /** Of an SST file of puts or raw rows: the sum of the hashes of its keys and values, which only stores compute. */
+  /** For an SST file of puts or raw rows: the sum of the hashes of its keys and values, which only stores compute. */
   readonly rowSum?: number
   /** The file's first key, in hex. Except in an etcd file, all keys are in its space. */
   readonly firstKey: string
@@ -150,7 +150,7 @@ export class BackupFolder {
     })
   }
 
-  /** The problems that show without reading the files. */
+  /** Checks that the files exist with the right sizes, without reading them. @returns the problems */
   async checkSizes(files: readonly DataFile[]): Promise<BackupError[]> {
     const sizes = await this.storage.sizes(`${this.name}/data`)
     return files.flatMap(storedFiles).filter(file => sizes.get(dataName(file)) !== file.storedBytes)

@@ -14,7 +14,7 @@ import { BackupError } from './errors.js'
 import type { FileKind } from './format.js'
 import type { Tasks } from './tasks.js'
 
-/** Of one request. */
+/** The row limit of one ingest request. */
 const batchRowsMax = 2_048
 const batchBytesMax = 512 << 10
 const noRows = PackedRows.of([])

@@ -21,7 +21,7 @@ export function splitKeys(files: readonly DataFile[], stores: number): Uint8Arra
     .map(({ kind, firstKey, bytes }) => ({ kind, bytes, key: Buffer.from(firstKey, 'hex') })).sort((a, b) => compareBytes(a.key, b.key))
   const total = keyed.reduce((sum, { bytes }) => sum + bytes, 0)
   const regionBytes = Math.max(fileBytes, Math.min(regionBytesMax, total / (regionsPerStore * stores)))
-  // Under API V1, a boundary at a raw key breaks transactional clients.
+  // Whether the backup has API V1 transactions, whose clients break on a region boundary at a raw key.
   const hasSharedTxn = keyed.some(({ kind, key }) => kind === 'put' && isInSharedSpace(key))
   const keys: Uint8Array[] = []
   let filled = 0
@@ -35,7 +35,10 @@ export function splitKeys(files: readonly DataFile[], stores: number): Uint8Arra
   return keys
 }
 
-/** Stores split and PD balances by themselves too, so a failure here only slows the restore. @returns a warning */
+/**
+ * Pre-splits and scatters the target's regions. Stores and PD also do that by themselves, so a failure only slows the restore. @returns a
+ * warning
+ */
 export async function presplit(link: ClusterLink, stores: number, files: readonly DataFile[]): Promise<string | undefined> {
   const created = new Set<RegionId>()
   try {
@@ -60,7 +63,7 @@ export async function presplit(link: ClusterLink, stores: number, files: readonl
   }
 }
 
-/** Moving a region is cheapest while it is empty, so this waits for the moves. */
+/** Scatters the regions and waits for the moves, because moving a region is cheapest while it is empty. */
 async function scatter({ pd }: ClusterLink, regionIds: readonly RegionId[]): Promise<void> {
   const untilMs = performance.now() + scatterMsMax
   for (let at = 0; at < regionIds.length; at += splitKeysMax) {

@@ -26,7 +26,7 @@ const isSame = (left: unknown, right: unknown): boolean => JSON.stringify(left) 
 const voterRules = (groups: readonly BundleJson[]): RuleJson[] => groups.flatMap(group => group.rules.filter(rule => isDefault(rule)
   || (rule.role !== 'learner' && !(group.group_id === defaultGroup ? rule.override : group.group_override))))
 
-/** Whether they are just a number of replicas, as the configuration gives it. */
+/** Whether the rules only set a number of replicas, as the configuration does. */
 const isPlain = ([rule, other]: readonly RuleJson[]): boolean => rule !== undefined && other === undefined && isDefault(rule)
   && rule.start_key + rule.end_key === '' && rule.role === 'voter' && rule.label_constraints === undefined
 

@@ -75,7 +75,7 @@ export class RestoreState {
   /** Removes the mark of this command. */
   async clear(): Promise<void> {
     await this.confirm()
-    // Checkpoints start with a digit.
+    // Delete the checkpoint keys, which start with a digit.
     await this.#link.metadata.deleteRange({ start: `${restorePrefix}0`, end: `${restorePrefix}:` })
     if (!await this.#swap(this.#stored, undefined)) throw displaced()
     await this.#sendToPd(emptyBytes)
@@ -85,7 +85,10 @@ export class RestoreState {
     await this.#link.callPd('PdIngest', { afterTs: 0n as Ts, rows: PackedRows.of([{ key: etcdKey, value }]) })
   }
 
-  /** A leader change can leave the outcome unknown. No other command writes the same value, so a second attempt reveals it. */
+  /**
+   * Compares and swaps the restore record. A leader change can leave the outcome unknown, but no other command writes the same value, so
+   * a second attempt reveals it.
+   */
   async #swap(expected: Uint8Array | undefined, value: Uint8Array | undefined, attemptsLeft = 3): Promise<boolean> {
     const { metadata } = this.#link
     try {

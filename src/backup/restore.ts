@@ -185,7 +185,9 @@ class Restore {
     return compareTarget(this.#link, this.#contents, { ...this.#comparing, firstTs: this.#firstTs, isFinal, verified: this.#verified })
   }
 
-  /** Only the target's data tells what an interrupted restore has written, and what is still there. */
+  /**
+   * The files that remain to be written. Only the target's data shows what an interrupted restore has written, and what is still there.
+   */
   async #filesLeft(): Promise<(file: DataFile) => boolean> {
     const { foreign, incomplete, keys } = await this.#compare(false)
     if (foreign !== undefined) {

@@ -22,7 +22,7 @@ export const spaceOf = (key: Uint8Array): Uint8Array => key.subarray(0, key[0] =
 export const restorePrefix = 'karst-restore/'
 const internalPrefixes = [restorePrefix, ...metadataPrefixes].map(prefix => wireKey(keyspaceMax, utf8(prefix)))
 
-/** The keyspace of those keys. */
+/** The key range of the last raw keyspace, which holds the cluster's own records. */
 export const internalRange = prefixRange(wireKey(keyspaceMax, utf8('')))
 
 /** Whether a raw key describes its own cluster, and must not be copied to another. */

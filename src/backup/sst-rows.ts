@@ -25,7 +25,7 @@ class Cursor {
     this.end = this.valueAt + this.bytes.readUInt32LE(this.end + 4)
   }
 
-  /** Of a commit record: where its value starts. -1: it has none. */
+  /** For a commit record: the offset of its inline value, or -1 if it has none. */
   get shortValueAt(): number {
     let at = this.valueAt + 1
     while (this.bytes[at++]! >= 0x80) continue
@@ -38,7 +38,7 @@ export interface SstFiles {
   readonly keys: Uint8Array
   /** The long values of puts. */
   readonly values: Uint8Array | undefined
-  /** Of the result. */
+  /** The number of rows in the result. */
   readonly rows: number
   readonly bytes: number
 }

@@ -42,7 +42,10 @@ export class StoreAccess {
     return this.obstacle === undefined ? [] : [`rows passed through this command, which is slower (${this.obstacle})`]
   }
 
-  /** Get it anew for each request, because credentials expire. @param folder  a backup in the location that was checked */
+  /**
+   * The location for a store's request. Get it anew each time, because credentials expire.
+   * @param folder  a backup in the location that was checked
+   */
   async target({ storage, name }: BackupFolder): Promise<ExportTarget | undefined> {
     const location = await storage.location?.()
     return location && { ...location, ...this.#token, folder: `${name}/data` }

@@ -24,7 +24,10 @@ function queuesOf(stores: readonly number[]): Queue[] {
   return [...queues.values()]
 }
 
-/** Among equally busy stores the one with the most work left goes first, so that they finish together. */
+/**
+ * The queue of the store with the fewest tasks. Among equally busy stores, the one with the most work left goes first, so that they
+ * finish together.
+ */
 const idlest = (queues: readonly Queue[]): Queue | undefined => queues.filter(({ waiting }) => waiting.length > 0)
   .sort((left, right) => left.running - right.running || right.waiting.length - left.waiting.length)[0]
 

@@ -4,7 +4,7 @@ import type { KeyLayout } from './key-codec.js'
 import { limits } from './limits.js'
 
 export const stagedRowLimits = {
-  /** With the key's mode and keyspace. */
+  /** The key limit includes the key's mode and keyspace. */
   keyBytesMax: limits.keyBytesMax + 4,
   /** Leaves space for the key, which a long value's records hold twice. */
   valueBytesMax: limits.entryBytesMax - (32 << 10),
@@ -27,7 +27,7 @@ export interface WriteBatches {
 
 export interface WrittenRows {
   readonly rows: number
-  /** Of their stored keys and values. */
+  /** The total size of the rows' stored keys and values. */
   readonly bytes: number
 }
 

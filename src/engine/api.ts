@@ -229,7 +229,7 @@ export interface StagedFile {
 export interface StagedFileWriter {
   /** A path for the input of `convert`, which the engine deletes. Undefined for the in-memory engine, which only has `add`. */
   readonly scratchPath: string | undefined
-  /** Likewise, for the long values of `addBackup`. */
+  /** Like `scratchPath`, for the long values of `addBackup`. */
   readonly valuesScratchPath: string | undefined
   /** @param batch  copied and validated: puts in CF default, deletes in CF default and puts in CF write, each kind ascending */
   add(batch: Uint8Array, done: FileDone<undefined>): void

@@ -42,7 +42,7 @@ function isBelow(bytes: Uint8Array, left: number, leftEnd: number, right: number
 }
 
 /** The same records as actions/ingest.ts writes for keys that have none. @param isDelete  has a 1 for each row that deletes its key */
-// hot path: npm run test:backup
+// Hot path: measure changes with npm run test:backup.
 export function recordsOf({ bytes }: PackedRows, commitTs: Ts, shortValueBytes: number, isDelete = emptyBytes): Uint8Array {
   const rows = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
   let size = 0

@@ -38,7 +38,7 @@ export interface BackupRange {
   readonly fileId: Uint8Array
   /** An SST file that Export has written, and the file of its long values if it has one. */
   readonly files: readonly { readonly sha256: Uint8Array; readonly storedBytes: number }[]
-  /** 0: the rows are raw. */
+  /** The commit timestamp of the rows; 0 if they are raw. */
   readonly commitTs: Ts
   /** The rows to stage. An empty end is open. */
   readonly start: Uint8Array
@@ -69,7 +69,10 @@ export interface BulkRequests extends IngestRequests {
   RawExport: { readonly context: RequestContext; readonly start: Uint8Array; readonly end: Uint8Array }
   /** Writes the next SST files of a range. Without a range it checks the target, and without a target it only computes digests. */
   Export: { readonly target: ExportTarget | undefined; readonly range: ExportRange | undefined }
-  /** Stages rows of a backup for IngestFiles. Without a range it checks the target, and without that only whether the store can. */
+  /**
+   * Stages rows of a backup for IngestFiles. Without a range it only checks the target. Without a target it only checks that the store
+   * supports the request.
+   */
   StageBackup: { readonly target: ExportTarget | undefined; readonly range: BackupRange | undefined }
   /** A page of the keys of PD's etcd store that a backup keeps. The last page is empty. */
   PdExport: { readonly after: Uint8Array }

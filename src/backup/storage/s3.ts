@@ -38,7 +38,7 @@ const defaultRegion = 'us-east-1'
 const pauseMsMax = 2_000
 /** A connection that is silent for a third of the time limit, and at least for this long, is closed and its request is sent again. */
 const silenceMsMin = 10_000
-/** Of any response but an object. A page of a listing has up to about 1.5 MiB. */
+/** The size limit of any response but an object. A page of a listing has up to about 1.5 MiB. */
 const documentBytesMax = 8 << 20
 const reasonCharsMax = 500
 /** Allows as many sockets as `--concurrency` can use. */
@@ -59,7 +59,7 @@ const untilAborted: RetryStrategy = {
 }
 
 function openClient({ endpoint, region, credentials, retryMs, isPathStyle = true }: S3Options): S3Client {
-  // It warns of Node versions that its later releases will not support. This release is pinned.
+  // Silence the SDK's warning about Node versions that its later releases will not support. This release is pinned.
   process.env['AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED'] ??= 'true'
   const silenceMs = Math.ceil(Math.max(silenceMsMin, retryMs / 3))
   let found: Promise<string> | undefined
@@ -68,7 +68,8 @@ function openClient({ endpoint, region, credentials, retryMs, isPathStyle = true
     ...(endpoint !== undefined && { endpoint, forcePathStyle: isPathStyle }), ...(credentials && { credentials }),
     region: region ?? (credentials === undefined ? findRegion : defaultRegion), retryStrategy: untilAborted,
     requestHandler: { connectionTimeout: silenceMs, socketTimeout: silenceMs, httpAgent: agent, httpsAgent: agent },
-    // Many other servers lack these. Uploads carry Content-MD5, and every file of a backup has a checksum of its own.
+    // Use the SDK's checksums only where required, because many other servers lack them. Uploads carry Content-MD5, and every file of a
+    // backup has a checksum of its own.
     requestChecksumCalculation: 'WHEN_REQUIRED', responseChecksumValidation: 'WHEN_REQUIRED', expectContinueHeader: false,
   })
 }
@@ -89,7 +90,7 @@ interface AttemptOptions {
 
 const headersOf = (args: unknown): Record<string, string> => (args as { request: { headers: Record<string, string> } }).request.headers
 
-/** Hashing a large file at once would block the event loop of a store. */
+/** Computes an MD5 in slices, because hashing a large file at once would block the event loop of a store. */
 async function md5Of(bytes: Uint8Array): Promise<string> {
   const [hash, sliceBytes] = [createHash('md5'), 256 << 10]
   for (let at = 0; at < bytes.length; at += sliceBytes) {
@@ -99,7 +100,7 @@ async function md5Of(bytes: Uint8Array): Promise<string> {
   return hash.digest('base64')
 }
 
-/** The client collects a document in memory, however long it is. */
+/** Enforces `documentBytesMax`, because the SDK collects a document in memory, however long it is. */
 async function* limitedDocument(body: AsyncIterable<Buffer>): AsyncIterable<Buffer> {
   let bytes = 0
   for await (const chunk of body) {
@@ -141,7 +142,7 @@ export class S3Storage implements BackupStorage {
   readonly endpoint: string
   readonly #options: S3Options
   readonly #client: S3Client
-  /** Of the last request. */
+  /** The host of the last request. */
   #host = ''
 
   constructor(options: S3Options) {
@@ -241,7 +242,10 @@ export class S3Storage implements BackupStorage {
     return { Bucket: this.#options.bucket, Key: this.#options.prefix + path }
   }
 
-  /** The client's paginator ends without an error at a truncated page that lacks its token. */
+  /**
+   * Lists objects page by page. The SDK's paginator is not used, because it ends without an error at a truncated page that lacks its
+   * token.
+   */
   async #list(path: string): Promise<ListObjectsV2CommandOutput[]> {
     const { bucket, prefix } = this.#options
     const pages: ListObjectsV2CommandOutput[] = []
@@ -276,7 +280,7 @@ export class S3Storage implements BackupStorage {
     signal?.addEventListener('abort', abort)
     try {
       signal?.throwIfAborted()
-      // The signal does not reach every source of credentials.
+      // Race against the abort signal, because it does not reach every source of credentials.
       return await Promise.race([send(attempts), once(controller.signal, 'abort').then(() => Promise.reject(new Error('no response')))])
     } catch (cause) {
       if (signal?.aborted !== true) throw this.#failure(action, path, cause, attempts)
@@ -289,7 +293,7 @@ export class S3Storage implements BackupStorage {
 
   #failure(action: string, path: string, cause: unknown, { abortSignal, failure, secrets }: Attempts): BackupError {
     const { retryMs, advice = commandAdvice } = this.#options
-    // A server may quote the request in its error.
+    // The reason for a failure, without credentials: a server may quote the request in its error.
     const reasonFor = (error: unknown): string =>
       [...secrets].reduce((text, secret) => text.replaceAll(secret, '***'), reasonOf(error)).substring(0, reasonCharsMax)
     const failed = `cannot ${action} ${this.describe(path)}`

@@ -8,7 +8,7 @@ import type { PeerInfo, RequestContext } from '../../wire/messages.js'
 
 export interface ExportRequest {
   readonly context: RequestContext
-  /** It must start in the region, and is clipped to it. An empty end is the region's. */
+  /** The range to export. It must start in the region, and is clipped to it. An empty end is the region's. */
   readonly range: EngineRange
   readonly format: FileFormat
   /** Raw layouts ignore these three. */

@@ -11,7 +11,7 @@ import { APIVersion } from '../generated/kvrpcpb.js'
 import type { BareKeys } from '../keys/v1-keys.js'
 import { refuse } from '../kv/region-errors.js'
 
-/** As BR sees it. An empty bound is open. */
+/** A key range as BR sees it. An empty bound is open. */
 export interface ClientRange { readonly startKey: Uint8Array; readonly endKey: Uint8Array }
 
 export interface BackupKeys {

@@ -33,9 +33,9 @@ export interface BackupServiceOptions {
   readonly bareKeys?: BareKeys | undefined
   /** On a port with the V2 view: the V1 view, if this port must not reach its keys. */
   readonly hiddenKeys?: () => BareKeys | undefined
-  /** Without it, every backup is refused. */
+  /** The store's exporter. Without it, every backup is refused. */
   readonly exports?: Exports | undefined
-  /** Without it, calls that name a storage location are refused. */
+  /** The store's external storage. Without it, calls that name a storage location are refused. */
   readonly external?: ExternalStorages | undefined
 }
 
@@ -47,11 +47,11 @@ interface Piece {
   readonly range: EngineRange
   readonly asked: ClientRange
   readonly askedRange: EngineRange
-  /** It is reported as empty. */
+  /** The piece lies in a hidden key view, and is reported as empty. */
   readonly isHidden: boolean
 }
 
-/** While one uploads its files, the other builds the next. */
+/** The concurrent exports of one call. While one uploads its files, the other builds the next. */
 const workersPerCall = 2
 /** BR retries forever unless a store sends more than 10 errors of a kind that it does not know in one round. */
 const errorsToGiveUp = 11
@@ -79,7 +79,10 @@ async function serve(options: BackupServiceOptions, request: pb.BackupRequest, s
   }
 }
 
-/** BR decides what to do by the words in an error, and reports only its own text. The real reason has to go to the logs. */
+/**
+ * Logs a failure and sends it to BR. BR decides what to do by the words in an error, and reports only its own text, so the real reason
+ * has to go to the logs.
+ */
 async function fail(env: Env, stream: Stream, error: unknown): Promise<void> {
   if (!(error instanceof Refused || error instanceof ExternalStorageError)) throw error
   if (stream.call.isEnded) return

@@ -18,9 +18,9 @@ import { awaited, exhausted, stagingFailure, stagingOf } from './staging.js'
 import type { ImportPorts, Upload } from './staging.js'
 
 const runningMax = 8
-/** BR sends up to 128 at a time by default. */
+/** The limit on waiting downloads. BR sends up to 128 at a time by default. */
 const waitingMax = 4_096
-/** TiKV closes a backup file at 384 MiB of rows. */
+/** The size limit of a downloaded file. TiKV closes a backup file at 384 MiB of rows. */
 const fileBytesMax = 4 * 2 ** 30
 /** DownloadRequestType.Keyspace: the rule and the range hold client keys. */
 const keyspaceRequest = 1
@@ -107,7 +107,10 @@ export class Downloads {
     return cf === 'write' ? 'write' : 'longValues'
   }
 
-  /** Empty if this store's replica is missing or lags. Its file may then differ from the leader's, which it fetches instead. */
+  /**
+   * The end key of the target region; empty if this store's replica is missing or lags. Its file may then differ from the leader's, which
+   * it fetches instead.
+   */
   async #regionEnd(context: RequestContext, caller: Caller): Promise<Uint8Array> {
     const { peers } = await this.calls.ask('ListPeers', { regionId: context.regionId }, caller)
     return peers.find(({ region }) => region.regionId === context.regionId && region.epoch.version === context.epoch.version)
@@ -132,7 +135,7 @@ export class Downloads {
     if (this.bytesPerSecond === 0) return
     const nowMs = this.env.clock.monotonicMs()
     this.#freeAtMs = Math.max(this.#freeAtMs, nowMs - 100) + 1_000 * bytes / this.bytesPerSecond
-    // In short steps, so that a raised limit takes effect.
+    // Wait in short steps, so that a raised limit takes effect.
     for (const untilMs = this.#freeAtMs, rate = this.bytesPerSecond; this.env.clock.monotonicMs() < untilMs;) {
       await this.calls.pause(Math.min(1_000, Math.ceil(untilMs - this.env.clock.monotonicMs())))
       upload.touch()

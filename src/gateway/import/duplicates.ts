@@ -37,7 +37,7 @@ export async function* duplicates(calls: StoreCalls, request: DuplicateDetectReq
     const replacing = await withOlderValue(calls, context, newest, caller)
     const pairOf = ({ key, value, commitTs }: Version): KvPair =>
       ({ key: codec.toClient(key), value: keyOnly ? emptyBytes : value, commitTs })
-    // A value at a time, because nothing bounds the history of a key.
+    // Read one value at a time, because nothing bounds the history of a key.
     for (let version of newest.filter(one => replacing.has(one))) {
       yield [pairOf(version)]
       while (version.commitTs > minCommitTs && caller().call?.isEnded !== true) {

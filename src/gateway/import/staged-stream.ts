@@ -15,7 +15,7 @@ import type { KeyCodec } from '../../common/key-codec.js'
 import { refuse } from '../kv/region-errors.js'
 import type { StoreCalls } from '../kv/store-calls.js'
 
-/** Small enough that one request does not hold up the store's event loop. */
+/** The rows per request: few enough that one request does not hold up the store's event loop. */
 const rowsMax = 4_096
 const bytesMax = 512 << 10
 

@@ -40,7 +40,7 @@ export interface ImportPorts {
 export const awaited = <T>(start: (done: Done<T>) => void): Promise<T> =>
   new Promise((resolve, reject) => { start(result => { if (result.ok) resolve(result.value); else reject(new Refused(result.error)) }) })
 
-/** Clients retry this status. */
+/** A RESOURCE_EXHAUSTED error, which clients retry. */
 export const exhausted = (reason: string): CallError => new CallError(Status.RESOURCE_EXHAUSTED, reason)
 
 /** @throws CallError */

@@ -10,7 +10,7 @@ import type { StoreCalls } from '../kv/store-calls.js'
 import { awaited } from './staging.js'
 import type { Staging, Upload } from './staging.js'
 
-/** Of one job for the thread. Lightning sends batches of 16 KiB. */
+/** The size of one job for the native thread. Lightning sends batches of 16 KiB. */
 const bytesMax = 512 << 10
 const batchesMax = 1_024
 

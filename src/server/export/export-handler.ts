@@ -55,7 +55,7 @@ async function exportRange(
   const outcome = await options.exports.exportFiles({
     context, ts, sinceTs: isRaw ? tsZero : sinceTs, resolvedLocks, signal, bytesMax: fileBytes, scanMs: Math.min(scanMsMax, timeoutMs / 4),
     digestTs: target === undefined ? commitTs : undefined,
-    // The request's keys are views of a buffer that is used again.
+    // Copy the range, because the request's keys are views of a buffer that is reused.
     range: { start: copyBytes(range.start), end: copyBytes(range.end) },
     format: { layout: isRaw ? 'raw' : 'txn', compression: 'zstd', level: 1, isNative: true },
   }, save)

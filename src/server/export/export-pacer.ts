@@ -40,7 +40,7 @@ export class ExportPacer {
 
   get nowMs(): number { return this.#world.nowMs() }
 
-  /** Waits as long as a step that began at `startMs` and read `bytes` has to. */
+  /** Waits for as long as the rate requires after a step that began at `startMs` and read `bytes`. */
   async afterStep(startMs: number, bytes: number, signal: AbortSignal): Promise<void> {
     const [nowMs, rate] = [this.nowMs, this.#bytesPerSecond()]
     this.#freeAtMs = rate === 0 ? -Infinity : Math.max(this.#freeAtMs, startMs - burstMs) + 1_000 * bytes / rate

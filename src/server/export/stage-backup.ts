@@ -21,7 +21,7 @@ export interface StageBackupOptions {
 }
 
 const nothing: Responses['StageBackup'] = { isEmpty: true, resume: undefined, failure: '' }
-/** Twice the largest `backup.sst-max-size`. */
+/** The size limit of a downloaded file: twice the largest `backup.sst-max-size`. */
 const fileBytesMax = 2 ** 30
 const downloadMsMax = 3_600_000
 
@@ -52,7 +52,7 @@ async function serve(options: StageBackupOptions, { target, range }: Requests['S
 async function stage(
   external: ExternalStorages, target: ExportTarget, range: BackupRange, upload: FileUpload,
 ): Promise<RpcResult<'StageBackup'>> {
-  // The request's bytes are views of a buffer that is used again.
+  // Copy the request's bytes, which are views of a buffer that is reused.
   const files = range.files.map(file => ({ ...file, sha256: copyBytes(file.sha256) }))
   const file = { hasValues: files.length > 1, commitTs: range.commitTs, start: copyBytes(range.start), end: copyBytes(range.end) }
   const timeoutMs = Math.min(range.context.timeoutMs || storeLimits.requestTimeoutMs, downloadMsMax)

@@ -13,10 +13,10 @@ export type PathCheck = (path: string, shown: string) => Promise<void>
 
 const chunkBytes = 512 << 10
 const asFolder = constants.O_RDONLY | constants.O_DIRECTORY
-/** Opening a named pipe would otherwise block a thread. */
+/** Open without blocking, because opening a named pipe would otherwise block a thread. */
 const asFile = constants.O_RDONLY | constants.O_NONBLOCK | constants.O_NOCTTY
 
-/** Leads to an open file, whatever has happened to its name since. */
+/** A path that leads to an open file, whatever has happened to its name since. */
 const pathOf = (handle: FileHandle): string => `/proc/self/fd/${handle.fd}`
 
 const errorCodes: Readonly<Record<string, ExternalStorageErrorCode>> = {
@@ -27,7 +27,7 @@ function failure(action: string, shown: string, error: unknown): ExternalStorage
   if (error instanceof ExternalStorageError) return error
   const { code = '', message } = error as NodeJS.ErrnoException
   const advice = code === 'ENOENT' ? '. Every store needs the same directory at this path' : ''
-  // The rest of the message names the descriptor's path.
+  // Use only the start of the error's message, because the rest names the descriptor's path.
   return new ExternalStorageError(errorCodes[code] ?? 'failed', `cannot ${action} ${shown}: ${message.split(',')[0]}${advice}`)
 }
 

@@ -14,7 +14,7 @@ const markers = [[folderNames.store[0]], [folderNames.pd[0]], ['NODE.json'], ['S
 
 /** undefined: there is no such file. */
 const statOf = (path: string): Promise<BigIntStats | undefined> => stat(path, { bigint: true }).catch(() => undefined)
-/** Stays the same through links and bind mounts. */
+/** A file's device and inode, which stay the same through links and bind mounts. */
 const inodeOf = ({ dev, ino }: BigIntStats): string => `${dev}:${ino}`
 
 const exists = (path: string): Promise<boolean> => lstat(path).then(() => true, () => false)

@@ -21,7 +21,8 @@ function mistakeOf({ bucket, prefix, endpoint, region, accessKey, secretAccessKe
   if (!/^[a-z0-9][\w.-]{1,254}$/i.test(bucket)) return 'the bucket name is malformed'
   if (prefix.split('/').some(part => part === '.' || part === '..')) return 'the prefix cannot have a part "." or ".."'
   if (endpoint !== '' && !isEndpoint(endpoint)) return 'the endpoint must be an http:// or https:// URL without a user name or a query'
-  // The bucket would go into the host name, and the path would pass for a bucket of `backup.allowed-locations`.
+  // Refuse an endpoint with a path: the bucket would go into the host name, and the path would pass for a bucket of
+  // `backup.allowed-locations`.
   if (endpoint !== '' && !isPathStyle && new URL(endpoint).pathname !== '/') return 'an endpoint with a path needs path-style addressing'
   if (!/^[\w-]{0,64}$/.test(region)) return 'the region name is malformed'
   return (accessKey === '') === (secretAccessKey === '') ? undefined : 'give an access key and its secret together, or neither'

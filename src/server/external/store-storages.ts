@@ -75,7 +75,10 @@ class StoreStorages implements ExternalStorages {
   }
 }
 
-/** The suffix keeps requests from the machine's other files, such as the keys and configuration of other programs. */
+/**
+ * Validates a file name. The required suffix keeps requests away from the machine's other files, such as the keys and configuration of
+ * other programs.
+ */
 function checked(name: string): string {
   const isPlain = name.split('/').every(part => !['', '.', '..'].includes(part)) && !/[\\\p{Cc}]/u.test(name)
   if (isPlain && /\.(sst|token)$/.test(name) && Buffer.byteLength(name) <= nameBytesMax) return name

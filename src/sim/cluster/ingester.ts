@@ -87,7 +87,7 @@ export class Ingester {
     const fileId = Uint8Array.from({ length: 16 }, () => random.below(256))
     const padding = 'x'.repeat(this.world.plan.valueBytes)
     const followers = replicas.filter(({ host, info }) => info.region.regionId === regionId && host !== leader.host).map(({ host }) => host)
-    // Clients soon overwrite their keys. A row that nobody rewrites shows a replica that missed the file.
+    // Add a row that no client rewrites, which exposes a replica that missed the file. Clients soon overwrite their own keys.
     const witness = { wire: wireKeyOfText(0, `${writes[0]!.key}~${writes[0]!.name}`), name: writes[0]!.name }
     const hasWitness = regionContains(leader.info.region, engineKeyOf(witness.wire))
       && this.#strike(leader.host.node, followers.map(({ node }) => node))

@@ -19,7 +19,7 @@ export interface FileUpload {
   readonly isOpen: boolean
   /** Where the caller puts the SST file for `convert`. Undefined if the store keeps its data in memory, and only `add` works. */
   readonly scratchPath: string | undefined
-  /** Likewise, for the long values of `addBackup`. */
+  /** Like `scratchPath`, for the long values of `addBackup`. */
   readonly valuesScratchPath: string | undefined
   /** Adds packed records (`StagedFileWriter.add`). `done` waits for the store's rate limit. */
   add(records: Uint8Array, done: Done<undefined>): void

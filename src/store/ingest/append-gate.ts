@@ -14,8 +14,8 @@ import { ingestLimits } from './limits.js'
 type Ports = Pick<IngestApplyPorts, 'shared' | 'files' | 'fetches' | 'snapshots'>
 
 /**
- * A follower accepts an ingest entry only when it has the files. A log that it cannot apply could otherwise become the longest, or be
- * needed for every commit: no Raft snapshot could replace it then, and its unapplied membership changes would prevent any election.
+ * Makes a follower accept an ingest entry only when it has the files. A log that it cannot apply could otherwise become the longest, or
+ * be needed for every commit: no Raft snapshot could replace it then, and its unapplied membership changes would prevent any election.
  */
 export class AppendGate {
   readonly #ports: Ports
@@ -44,7 +44,7 @@ export class AppendGate {
   #accepts({ regionId, from, message }: RaftEnvelope, entry: Entry): boolean {
     const { shared: { peers, log }, files } = this.#ports
     const peer = peers.get(regionId)
-    // Raft rejects these, or has the entry.
+    // Let through the messages that Raft will reject, and those whose entries it already has.
     if (peer?.state === undefined || peer.peerId !== message.to || message.type !== MessageType.Append) return true
     const { node, state: { region } } = peer
     if (message.term < node.term || message.index > node.lastIndex || entry.index <= node.committed) return true
@@ -78,7 +78,7 @@ export class AppendGate {
 
 type Ingest = ReturnType<typeof decodeIngest> & Pick<ReturnType<typeof readEntryHeader>, 'epoch'>
 
-/** undefined: it is malformed, which is for the peer to notice. */
+/** Decodes an ingest entry; undefined if it is malformed, which the peer will report. */
 function decoded({ data }: Entry): Ingest | undefined {
   try {
     return { ...decodeIngest(data), epoch: readEntryHeader(data).epoch }

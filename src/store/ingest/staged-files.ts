@@ -21,7 +21,7 @@ export interface HeldFile {
   touchedAtMs: number
   /** A leader may propose an ingest of the file after this log index, so an entry at or below the index is not the file's last use. */
   promisedAfter: number | undefined
-  /** It is from before the last restart, so its promises are unknown, and only the log can show that it is not needed. */
+  /** The file is from before the last restart, so its promises are unknown, and only the log can show that it is not needed. */
   readonly isRecovered: boolean
   /** This replica has ingested it. */
   isSpent: boolean
@@ -76,7 +76,7 @@ export class StagedFiles {
 
   get(name: Uint8Array): HeldFile | undefined { return this.#byName.get(toHex(name)) }
   withId(id: Uint8Array): HeldFile | undefined { return this.#byId.get(toHex(id))?.at(-1) }
-  /** The other files with its id. */
+  /** The other files that have the same id. */
   #namesakes(held: HeldFile): HeldFile[] { return this.#byId.get(toHex(held.id))?.filter(other => other !== held) ?? [] }
 
   /** Restarts the file's idle time, and cancels its removal. */

@@ -1,6 +1,6 @@
 import { textKey } from '../../common/bytes.js'
 
-/** An empty end is open. */
+/** A watched key range. An empty end is unbounded. */
 export interface WatchedRange { readonly start: Uint8Array; readonly end: Uint8Array }
 
 /** A watcher that has not polled again within this time counts as gone. */
@@ -9,7 +9,7 @@ const rangesMax = 16_384
 
 /** The ranges of the polls that were answered lately. Their watchers have no poll open for a moment, but still expect every change. */
 export class RecentRanges {
-  /** The oldest first. */
+  /** The ranges, oldest first. */
   readonly #ranges = new Map<string, WatchedRange & { readonly atMs: number }>()
 
   add({ start, end }: WatchedRange, nowMs: number): void {
@@ -18,7 +18,7 @@ export class RecentRanges {
     if (this.#ranges.size < rangesMax) this.#ranges.set(name, { start, end, atMs: nowMs })
   }
 
-  /** Call it regularly. */
+  /** Drops the expired ranges. Call it regularly. */
   sweep(nowMs: number): void {
     for (const [name, { atMs }] of this.#ranges) {
       if (nowMs - atMs < keptMs) return
