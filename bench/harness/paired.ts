@@ -1,6 +1,6 @@
 import { median } from './figures.js'
 import { asTable, markdownTable, type Measurement } from './report.js'
-import { Dice } from '../workloads/zipf.js'
+import { Rng } from '../workloads/zipf.js'
 
 /** A ratio now/before: the median of the rounds' ratios, and where it lies with 95 % confidence. */
 export interface Ratio {
@@ -50,9 +50,9 @@ export function pairRounds(measurements: readonly Measurement[], now: string, be
 
 /** Bootstrap of the median; the same figures give the same interval. */
 export function ratioOf(ratios: readonly number[]): Ratio {
-  const dice = new Dice(ratios.length)
+  const rng = new Rng(ratios.length)
   const medians = Array.from({ length: resamples }, () =>
-    median(Array.from({ length: ratios.length }, () => ratios[dice.below(ratios.length)] ?? NaN))).sort((left, right) => left - right)
+    median(Array.from({ length: ratios.length }, () => ratios[rng.below(ratios.length)] ?? NaN))).sort((left, right) => left - right)
   return { median: median(ratios), low: medians[Math.floor(resamples * 0.025)] ?? NaN, high: medians[Math.ceil(resamples * 0.975) - 1] ?? NaN }
 }
 

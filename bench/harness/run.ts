@@ -60,7 +60,7 @@ export async function runWorkloads(works: readonly Workload[], options: BenchOpt
   const common = works.some(isTxn) ? [] : unsplit
   const flags = [...common, ...own?.flags ?? [], ...(options.set ?? []).flatMap(one => ['--set', one])]
   const ours: SystemOptions = {
-    pd: options.pd ?? [], folder: join(folder, `karst-${process.pid}`), keyspace: options.keyspace, hasDoors: wantsGo(options),
+    pd: options.pd ?? [], folder: join(folder, `karst-${process.pid}`), keyspace: options.keyspace, hasGrpc: wantsGo(options),
     regions: options.regions, ...own, flags,
   }
   try {
@@ -85,11 +85,11 @@ async function addTlsSystems(systems: System[], ours: SystemOptions): Promise<vo
 
 /** Another karst: started in the same way, on the same disk, asked by the same clients. */
 async function startOther(vs: string, folder: string, options: BenchOptions, common: readonly string[]): Promise<System> {
-  const [{ keyspace, regions }, hasDoors] = [options, wantsGo(options)]
+  const [{ keyspace, regions }, hasGrpc] = [options, wantsGo(options)]
   const variant = variants[vs]?.other
   // Another checkout may not know the setting.
   const other = variant === undefined ? { program: programOf(vs) } : { ...variant, flags: [...common, ...variant.flags ?? []] }
-  return await KarstSystem.start({ pd: [], folder: join(folder, `${peerOf(vs)}-${process.pid}`), keyspace, hasDoors, regions, ...other }, peerOf(vs))
+  return await KarstSystem.start({ pd: [], folder: join(folder, `${peerOf(vs)}-${process.pid}`), keyspace, hasGrpc, regions, ...other }, peerOf(vs))
 }
 
 async function measure(works: readonly Workload[], systems: readonly System[], options: BenchOptions, { signal }: RunContext): Promise<Comparison> {

@@ -5,7 +5,7 @@ import { engineKeyOf, wireKeyOf, wireKeyOfText } from '../../src/rawkv/codec.js'
 import { BatchWriter } from '../../src/engine/batch-writer.js'
 import { Cf } from '../../src/engine/api.js'
 import { RegionCache } from '../../src/client/region-cache.js'
-import { ScrambledZipf, Dice } from '../workloads/zipf.js'
+import { ScrambledZipf, Rng } from '../workloads/zipf.js'
 import { keyOf } from '../workloads/workloads.js'
 import { sink, type MicroSuite } from './micro-case.js'
 
@@ -67,7 +67,7 @@ export const regionCache: MicroSuite = {
 export const load: MicroSuite = {
   name: 'load', about: 'what the load generator itself costs',
   cases: () => {
-    const zipf = new ScrambledZipf(100_000, 0.99, new Dice(1))
+    const zipf = new ScrambledZipf(100_000, 0.99, new Rng(1))
     return Promise.resolve({ close: nothingToClose, cases: [
       { name: 'draw a zipf key', operations: 1, run: () => { sink.value = keyOf(zipf.next()) } },
     ] })

@@ -2,7 +2,7 @@ import { logIndex, peerId } from '../../src/common/ids.js'
 import { MemoryStorage } from '../../src/raft/memory-storage.js'
 import { RawNode } from '../../src/raft/raw-node.js'
 import type { Message, NodeId } from '../../src/raft/types.js'
-import { Dice } from '../workloads/zipf.js'
+import { Rng } from '../workloads/zipf.js'
 import type { MicroSuite } from './micro-case.js'
 
 const ids = [1, 2, 3].map(peerId)
@@ -14,8 +14,8 @@ class Group {
   #leader: RawNode | undefined
 
   constructor() {
-    const dice = new Dice(1)
-    const random = { float: () => dice.next(), below: (bound: number) => dice.below(bound), bytes: (count: number) => new Uint8Array(count) }
+    const rng = new Rng(1)
+    const random = { float: () => rng.next(), below: (bound: number) => rng.below(bound), bytes: (count: number) => new Uint8Array(count) }
     for (const id of ids) {
       const storage = new MemoryStorage()
       const confState = { voters: ids, learners: [], votersOutgoing: [], learnersNext: [], autoLeave: false }

@@ -51,10 +51,10 @@ export async function runCold(options: BenchOptions, context: RunContext): Promi
   const data = join(folder, `karst-${process.pid}`)
   const system = await KarstSystem.start({ pd: [], folder: data, keyspace, flags: smallCache })
   try {
-    let told = 0
+    let reported = 0
     await system.preload(settings, done => {
-      if (done - told < records / 10 && done !== records) return
-      told = done
+      if (done - reported < records / 10 && done !== records) return
+      reported = done
       context.print(`written: ${(done * valueBytes / 2 ** 30).toFixed(1)} GiB`)
     })
     const [writer, reader] = system.drivers

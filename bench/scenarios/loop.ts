@@ -135,10 +135,10 @@ function show(phases: readonly Phase[], load: Load, to: { readonly options: Benc
   const rows = phases.flatMap(({ name, figures, stores }) => stores.map((store, at) => {
     const once = (text: string): string => at === 0 ? text : ''
     // A stopped process has no figures.
-    const told = (figure: number, digits: number, unit = ''): string => Number.isNaN(figure) ? '–' : figure.toFixed(digits) + unit
+    const formatted = (figure: number, digits: number, unit = ''): string => Number.isNaN(figure) ? '–' : figure.toFixed(digits) + unit
     return [once(name), once((figures.perSecond * load.valueBytes / 1e6).toFixed(1)), once(figures.p50.toFixed(1)), once(figures.p99.toFixed(1)),
-      once(String(figures.failed)), store.store, told(store.turnsOver5Percent, 2, ' %'), told(store.turnsOver50, 0),
-      told(store.loopP99Ms, 1), told(store.loopMaxMs, 1), told(store.residentMaxMib, 0)]
+      once(String(figures.failed)), store.store, formatted(store.turnsOver5Percent, 2, ' %'), formatted(store.turnsOver50, 0),
+      formatted(store.loopP99Ms, 1), formatted(store.loopMaxMs, 1), formatted(store.residentMaxMib, 0)]
   }))
   const { options, context, facts } = to
   const left = new Set(['phase', 'store'])

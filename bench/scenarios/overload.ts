@@ -12,7 +12,7 @@ import { electionsOf, MemoryWatch } from '../harness/memory-watch.js'
 import { findWorkload, keyOf } from '../workloads/workloads.js'
 
 /** What is served best is among the first; the last are ten times as many and more. */
-const crowds = [64, 256, 1_024, 2_560, 10_240] as const
+const inFlights = [64, 256, 1_024, 2_560, 10_240] as const
 /** Enough of them that most transactions meet nobody. */
 const recordsDefault = 100_000
 const preloadBatch = 1_000
@@ -36,8 +36,8 @@ export async function runOverload(options: BenchOptions, context: RunContext): P
     const run = async (inFlight: number, seconds: number): Promise<Phase> =>
       await phase(cluster, client, { inFlight, records, seconds, options, signal: context.signal })
     try {
-      await run(crowds[0], options.warmUp)
-      for (const inFlight of crowds) if (!context.signal.aborted) phases.push(await run(inFlight, options.seconds))
+      await run(inFlights[0], options.warmUp)
+      for (const inFlight of inFlights) if (!context.signal.aborted) phases.push(await run(inFlight, options.seconds))
     } finally {
       await client.close()
     }

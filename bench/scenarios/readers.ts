@@ -22,7 +22,7 @@ interface Row {
 }
 
 const rows = 5_000
-const crowd = 64
+const writers = 64
 const watchers = 1_000
 const watchedRate = 100
 const keyOf = (at: number): string => `row/${at % rows}`
@@ -87,7 +87,7 @@ async function reads({ cluster, seconds }: Place, options: SnapshotOptions): Pro
   const { client } = cluster.connection
   const times: number[] = []
   const [cpuBefore, startMs] = [serverSeconds(cluster), performance.now()]
-  await Promise.all(Array.from({ length: crowd }, async (_, from) => {
+  await Promise.all(Array.from({ length: writers }, async (_, from) => {
     for (let at = from * 71; performance.now() < startMs + seconds * 1_000; at += 7) {
       const beganMs = performance.now()
       if (await client.snapshot(undefined, options).get(keyOf(at)) === undefined) throw new BenchError(`${keyOf(at)} is missing`)
@@ -119,7 +119,7 @@ async function besideWatchers({ cluster, seconds, load, signal }: Place & { load
   }, 1_000 / watchedRate)
   const cpuBefore = serverSeconds(cluster)
   const job = {
-    work: 'put', inFlight: crowd, rate: 0, seconds, valueBytes: 256, stamp: 'beside', records: 50_000, theta: 0.99, seed: 1, batchKeys: 1, scanRows: 1,
+    work: 'put', inFlight: writers, rate: 0, seconds, valueBytes: 256, stamp: 'beside', records: 50_000, theta: 0.99, seed: 1, batchKeys: 1, scanRows: 1,
   }
   const figures = await load.run(job, signal)
   const cpu = serverSeconds(cluster) - cpuBefore

@@ -10,7 +10,7 @@ import { untilReady } from '../systems/karst-cluster.js'
 import { MovingCluster } from '../systems/moving-cluster.js'
 import { watchUsage } from '../systems/store-watch.js'
 import { keyOf } from '../workloads/workloads.js'
-import { Dice } from '../workloads/zipf.js'
+import { Rng } from '../workloads/zipf.js'
 import { untilBalanced } from './scheduling.js'
 
 const totalBytesDefault = 10 * 2 ** 30
@@ -36,9 +36,9 @@ export async function runScale(given: BenchOptions, context: RunContext): Promis
   const regionKib = Math.max(64, Math.floor(Math.min(regionBytesMax, records * valueBytes / regions) / 1_024))
   const settings = ['storage.block-cache.capacity=256MiB', `coprocessor.region-split-size=${regionKib}KiB`, ...options.set ?? []]
   const flagsOf = (isOfPd: boolean): string[] => settings.flatMap(one => one.startsWith('schedule.') === isOfPd ? ['--set', one] : [])
-  const dice = new Dice(options.seed)
+  const rng = new Rng(options.seed)
   await MovingCluster.run(options, context,
-    { flags: flagsOf(false), pdFlags: flagsOf(true), nextRecord: () => dice.below(records), writeShare: 0.05, startsEmpty: true }, story)
+    { flags: flagsOf(false), pdFlags: flagsOf(true), nextRecord: () => rng.below(records), writeShare: 0.05, startsEmpty: true }, story)
 }
 
 function checkDisk(folder: string, neededBytes: number): void {

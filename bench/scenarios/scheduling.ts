@@ -12,14 +12,14 @@ import { MovingCluster, type MovingPlan } from '../systems/moving-cluster.js'
 import type { BenchOptions } from '../harness/options.js'
 import { pause } from '../harness/processes.js'
 import type { RunContext } from '../harness/run-context.js'
-import { Dice, ScrambledZipf } from '../workloads/zipf.js'
+import { Rng, ScrambledZipf } from '../workloads/zipf.js'
 
 const regionBytesMax = 16 << 20
 const regionsMin = 64
 
 /** YCSB-B over regions of 16 MiB; smaller ones where there would be too few to balance. */
 export function ycsbB({ records, valueBytes, theta, seed }: BenchOptions): MovingPlan {
-  const zipf = new ScrambledZipf(records, theta, new Dice(seed))
+  const zipf = new ScrambledZipf(records, theta, new Rng(seed))
   const kib = Math.max(64, Math.floor(Math.min(regionBytesMax, records * valueBytes / regionsMin) / 1_024))
   return { flags: ['--set', `coprocessor.region-split-size=${kib}KiB`], nextRecord: () => zipf.next(), writeShare: 0.05 }
 }
@@ -34,17 +34,17 @@ function isBalanced(stores: readonly StoreStatus[]): boolean {
 
 /** Until so many stores are balanced. @returns the time left that PD told half way, beside what it took */
 export async function untilBalanced(cluster: MovingCluster, count: number): Promise<string> {
-  const seen = { told: '', atMs: 0, lastMs: 0 }
+  const seen = { reported: '', atMs: 0, lastMs: 0 }
   await cluster.until('the stores are balanced', stores => {
     const progress = stores.find(store => store.progress !== undefined)?.progress
     if (progress !== undefined) seen.lastMs = performance.now()
-    if (progress !== undefined && progress.percent >= 50 && seen.told === '') {
-      seen.told = `at ${progress.percent} % PD estimated ${progress.secondsLeft} s left`
+    if (progress !== undefined && progress.percent >= 50 && seen.reported === '') {
+      seen.reported = `at ${progress.percent} % PD estimated ${progress.secondsLeft} s left`
       seen.atMs = seen.lastMs
     }
     return stores.length === count && isBalanced(stores)
   })
-  return seen.told === '' ? 'no progress was seen' : `${seen.told}; it took ${((seen.lastMs - seen.atMs) / 1_000).toFixed(1)} s`
+  return seen.reported === '' ? 'no progress was seen' : `${seen.reported}; it took ${((seen.lastMs - seen.atMs) / 1_000).toFixed(1)} s`
 }
 
 export async function runRebalance(options: BenchOptions, context: RunContext): Promise<void> {
@@ -81,7 +81,7 @@ export async function runRolling(options: BenchOptions, context: RunContext): Pr
 }
 
 export async function runHotSpot(options: BenchOptions, context: RunContext): Promise<void> {
-  const zipf = new ScrambledZipf(options.records, options.theta, new Dice(options.seed))
+  const zipf = new ScrambledZipf(options.records, options.theta, new Rng(options.seed))
   // Not scrambled: the hot records are neighbours, in one region.
   await MovingCluster.run(options, context, { flags: [], nextRecord: () => zipf.nextRank(), writeShare: 0.05 }, async cluster => {
     const { pd } = cluster.connection

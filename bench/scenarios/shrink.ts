@@ -1,4 +1,4 @@
-/** Data goes and comes back, and the number of regions follows it. Registers between the records are judged all the while. */
+/** Deletes and rewrites data, and measures how the number of regions follows. Registers between the records are checked throughout. */
 import { HistoryRecorder } from '../../src/verify/history.js'
 import { checkRegister } from '../../src/verify/linearizability/register.js'
 import { seededRandom } from '../../src/verify/random.js'
@@ -25,14 +25,14 @@ export async function runShrink(options: BenchOptions, context: RunContext): Pro
     ...ycsbB(options), nextRecord: ycsbB({ ...options, records: kept }).nextRecord, pdFlags: ['--set', 'schedule.split-merge-interval=30s'],
   }
   await MovingCluster.run(options, context, plan, async cluster => {
-    const judged = await withRegisters(cluster, borders.slice(0, -1).map(border => `${keyOf(border - 1)}/register`), async () => {
+    const checked = await withRegisters(cluster, borders.slice(0, -1).map(border => `${keyOf(border - 1)}/register`), async () => {
       const whole = await cluster.phase('all data', () => regionsAtRest(cluster, () => true))
       await cluster.phase('90 % are deleted', () => deleteStretches(cluster, borders))
       await cluster.phase('regions merge', () => regionsAtRest(cluster, count => count <= whole / 5))
       await cluster.phase('written again', () => cluster.fill(kept))
       await cluster.phase('regions split', () => regionsAtRest(cluster, count => count >= whole / 2))
     })
-    return [judged, await cluster.audit()]
+    return [checked, await cluster.audit()]
   })
 }
 

@@ -1,4 +1,4 @@
-/** The strangers of `karst bench strangers`, in a process of their own. One argument: a Siege as JSON. They stay until it is killed. */
+/** The unauthenticated clients of `karst bench strangers`, in a process of their own. One argument: a Siege as JSON. They stay until it is killed. */
 import { once } from 'node:events'
 import { connect, createServer } from 'node:net'
 import type { AddressInfo, Socket } from 'node:net'
@@ -13,7 +13,7 @@ import { pause } from '../harness/processes.js'
 import type { Siege } from './unauthenticated.js'
 
 process.on('disconnect', () => process.exit(0))
-// Strangers have machines of their own; here they take what the servers and their client leave.
+// Real clients have their own machines, so here they get only the CPU that the servers and the measured client leave.
 setPriority(constants.priority.PRIORITY_LOW)
 const siege = JSON.parse(process.argv[2] ?? '{}') as Siege
 const [host = '', port = ''] = siege.address.split(':')
@@ -43,12 +43,12 @@ const noContext: Requests['RawPut']['context'] = {
   regionId: regionId(1), epoch: { confVer: 1, version: 1 }, peerId: peerId(1), timeoutMs: 1_000,
 }
 const put = { context: siege.context ?? noContext, key: utf8('k'), value: new Uint8Array(mib), ttlSeconds: 0 }
-/** A whole message of an unfinished frame, and most of the next message. Made once: who makes ten thousand has no time to be a crowd. */
+/** A whole message of an unfinished frame, and most of the next message. It is built once, because ten thousand copies would slow the flood. */
 const unfinished = Buffer.from(frames(1, request('RawPut', put)).subarray(0, 32_000))
 const garbage = messagesToServer(utf8('this is no frame, but long enough for a header'))
 const tiny = frames(Math.floor(16 * mib / 48), request('Ping', { sentAtMs: 1 }))
 
-/** Upgraded and greeted. Others have addresses of their own, as strangers do. */
+/** Upgraded and greeted. Others have addresses of their own, as real clients do. */
 function greeted(at: number): Promise<Socket> {
   return new Promise((resolve, reject) => {
     const socket = dial(at)
@@ -96,7 +96,7 @@ async function chatty(at: number): Promise<void> {
   go()
 }
 
-const crowd: readonly ((at: number) => Promise<Socket> | Socket)[] = [
+const connectors: readonly ((at: number) => Promise<Socket> | Socket)[] = [
   greeted,
   at => {
     const socket = dial(at)
@@ -115,20 +115,20 @@ const crowd: readonly ((at: number) => Promise<Socket> | Socket)[] = [
   },
 ]
 
-/** One place in the crowd: who is sent away comes again. */
+/** One connection of the flood, which reconnects when it is closed. */
 async function stay(at: number): Promise<void> {
-  const socket = await Promise.resolve(crowd[at % crowd.length]!(at)).catch(() => undefined)
+  const socket = await Promise.resolve(connectors[at % connectors.length]!(at)).catch(() => undefined)
   const again = (): void => { setTimeout(() => { void stay(at) }, redialMs * (0.5 + Math.random())) }
   if (socket === undefined || socket.destroyed) return again()
   socket.resume()
   socket.once('close', again)
 }
 
-/** What a crowd at somebody else's door costs the machine: takes connections, and ends those that send garbage. */
+/** A plain server, to measure what the flood costs the machine. It accepts connections, and closes those that send garbage. */
 async function neighbour(): Promise<string> {
   let accepted = 0
   const server = createServer(socket => {
-    const isGarbage = accepted++ % crowd.length === crowd.length - 1
+    const isGarbage = accepted++ % connectors.length === connectors.length - 1
     let isUpgraded = false
     socket.on('error', () => socket.destroy()).on('data', () => {
       if (isUpgraded && isGarbage) socket.end()

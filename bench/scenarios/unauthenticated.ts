@@ -13,9 +13,9 @@ import { pause, residentBytes } from '../harness/processes.js'
 import { asTable, markdownTable } from '../harness/report.js'
 import type { RunContext } from '../harness/run-context.js'
 
-/** What strangers do to one server. */
+/** The load that unauthenticated clients put on one server. */
 export interface Siege {
-  /** A neighbour is no siege: a plain server that the crowd besieges instead. */
+  /** `neighbour`: a plain server that gets the flood instead. */
   readonly kind: 'greedy' | 'crowd' | 'neighbour'
   readonly address: string
   readonly count: number
@@ -28,7 +28,7 @@ export interface Siege {
 }
 
 const secondsDefault = 10
-const crowdCount = 10_000
+const connectionCount = 10_000
 const givenBackMs = 10_000
 const sampleMs = 250
 const preloadKeys = 4_096
@@ -47,7 +47,7 @@ interface Phase {
   readonly laterMib: readonly number[]
 }
 
-/** A healthy client beside greedy ones, and beside ten thousand strangers. */
+/** A healthy client beside greedy ones, and beside ten thousand unauthenticated connections. */
 export async function runUnauthenticated(options: BenchOptions, context: RunContext): Promise<void> {
   const folder = resolve(options.dir)
   const facts = describe(machineFacts(folder))
@@ -60,7 +60,7 @@ export async function runUnauthenticated(options: BenchOptions, context: RunCont
     const seconds = context.isGiven('seconds') ? options.seconds : secondsDefault
     const phases = [await phase(cluster, 'alone', [], seconds)]
     if (!context.signal.aborted) phases.push(await phase(cluster, 'greedy', await siegesOf(cluster, 'greedy'), seconds))
-    if (!context.signal.aborted) phases.push(await nextDoor(cluster, seconds))
+    if (!context.signal.aborted) phases.push(await besideNeighbour(cluster, seconds))
     if (!context.signal.aborted) phases.push(await phase(cluster, 'crowd', await siegesOf(cluster, 'crowd'), seconds))
     show(phases, cluster.named().map(one => one.name), { options, context, facts })
   } finally {
@@ -81,14 +81,14 @@ async function preload(cluster: KarstCluster): Promise<void> {
 async function siegesOf(cluster: KarstCluster, kind: Siege['kind']): Promise<Siege[]> {
   const { address, context } = await cluster.route(keyOf(0), keyOf(preloadKeys))
   const wire = (at: number): string => Buffer.from(wireKeyOfText(cluster.keyspace, keyOf(at))).toString('hex')
-  const common = { kind, count: crowdCount, start: wire(0), end: wire(preloadKeys) }
+  const common = { kind, count: connectionCount, start: wire(0), end: wire(preloadKeys) }
   return [
     { ...common, address, context, pageBytes }, { ...common, address: cluster.pd[0]!, context: undefined, pageBytes: 1_000 },
   ]
 }
 
-/** The crowd shares our processors, not our servers: what a healthy client loses here is the machine's doing. */
-async function nextDoor(cluster: KarstCluster, seconds: number): Promise<Phase> {
+/** The flood shares the processors but targets another server, so a healthy client's loss here is due to the machine. */
+async function besideNeighbour(cluster: KarstCluster, seconds: number): Promise<Phase> {
   const sieges = await siegesOf(cluster, 'crowd')
   const neighbours = sieges.map(siege => lay({ ...siege, kind: 'neighbour' }))
   try {
@@ -104,17 +104,17 @@ async function phase(cluster: KarstCluster, name: string, sieges: readonly Siege
   const peakMib = pids.map(() => 0)
   const sample = (): void => { for (const [at, pid] of pids.entries()) peakMib[at] = Math.max(peakMib[at]!, mibOf(pid)) }
   const timer = setInterval(sample, sampleMs)
-  const strangers = sieges.map(lay)
+  const flooders = sieges.map(lay)
   try {
-    await Promise.all(strangers.map(there))
+    await Promise.all(flooders.map(there))
     const figures = await Promise.all(lanes.map(lane => run(cluster, lane, seconds)))
     sample()
-    for (const one of strangers) one.kill('SIGKILL')
+    for (const one of flooders) one.kill('SIGKILL')
     await pause(givenBackMs)
     return { name, lanes: figures, peakMib, laterMib: pids.map(mibOf) }
   } finally {
     clearInterval(timer)
-    for (const one of strangers) one.kill('SIGKILL')
+    for (const one of flooders) one.kill('SIGKILL')
   }
 }
 
@@ -129,14 +129,14 @@ function mibOf(pid: number): number {
 const lay = (siege: Siege): ChildProcess => fork(fileURLToPath(new URL('./unauthenticated-main.js', import.meta.url)), [JSON.stringify(siege)])
 
 /** @returns what they say when they are: a neighbour its address */
-function there(strangers: ChildProcess): Promise<string> {
+function there(flooders: ChildProcess): Promise<string> {
   return new Promise((resolve, reject) => {
     const timer = setTimeout(() => reject(new BenchError(`the unauthenticated clients did not connect within ${siegeMsMax / 1_000} s`)), siegeMsMax)
-    strangers.once('message', said => {
+    flooders.once('message', said => {
       clearTimeout(timer)
       resolve(String(said))
     })
-    strangers.once('exit', code => reject(new BenchError(`the process of unauthenticated clients exited with ${code}`)))
+    flooders.once('exit', code => reject(new BenchError(`the process of unauthenticated clients exited with ${code}`)))
   })
 }
 
@@ -177,7 +177,7 @@ function show(phases: readonly Phase[], nodes: readonly string[], to: Report): v
   const left = new Set(['beside', 'healthy', 'node'])
   context.print(asTable(heads, rows, left))
   context.print(`greedy: 10 connections that never read, 10 that read at full speed, 1 that sends 16 MiB batches of tiny frames; to a store and to PD
-crowd: ${crowdCount} unauthenticated connections to each: idle, half upgraded, sending partial frames or garbage;
+crowd: ${connectionCount} unauthenticated connections to each: idle, half upgraded, sending partial frames or garbage;
 next door: the same connections to two plain servers on this machine, as a control; ${facts}`)
   if (options.markdown) context.print(`\n### ${facts}\n\n    ${context.command}\n\n${markdownTable(heads, rows, left)}\n`)
   if (options.json !== undefined) writeFileSync(options.json, `${JSON.stringify({ command: context.command, facts, phases }, undefined, 1)}\n`)

@@ -47,7 +47,7 @@ interface Figures {
   readonly clientCores: number
 }
 
-const crowd = 64
+const writers = 64
 const defaultRate = 100
 const settleMs = 500
 const lastMsMax = 60_000
@@ -132,7 +132,7 @@ async function measure(system: WatchedSystem, plan: Plan, seconds: number): Prom
     for (let count = early.get(at) ?? 0; count > 0; count--) delays.push(0)
   }
   const endMs = startMs + seconds * 1_000
-  if (plan.rate === 0) await Promise.all(Array.from({ length: crowd }, async () => { while (performance.now() < endMs) await write() }))
+  if (plan.rate === 0) await Promise.all(Array.from({ length: writers }, async () => { while (performance.now() < endMs) await write() }))
   else {
     const writes: Promise<void>[] = []
     for (let due = startMs; due < endMs; due += 1_000 / plan.rate) {

@@ -3,19 +3,19 @@ import { unreachable } from '../../src/common/assert.js'
 import type { LoadTarget } from '../workloads/load.js'
 import { stampBytes } from '../workloads/templates.js'
 import type { Operation, TxnOperation } from '../workloads/workloads.js'
-import { Dice } from '../workloads/zipf.js'
+import { Rng } from '../workloads/zipf.js'
 
 const poolBytes = 1 << 20
 
 /** Values that begin with a stamp and do not compress, as the native clients make them. */
 export function valueMaker(valueBytes: number, stamp: string, seed: number): () => Uint8Array {
-  const dice = new Dice(seed)
+  const rng = new Rng(seed)
   const pool = Buffer.alloc(poolBytes)
-  for (let at = 0; at < poolBytes; at++) pool[at] = dice.below(256)
+  for (let at = 0; at < poolBytes; at++) pool[at] = rng.below(256)
   const head = Buffer.from(stamp, 'latin1')
   return () => {
     const value = Buffer.allocUnsafe(valueBytes)
-    const from = dice.below(Math.max(1, poolBytes - valueBytes))
+    const from = rng.below(Math.max(1, poolBytes - valueBytes))
     for (let at = 0; at < valueBytes;) at += pool.copy(value, at, from, from + valueBytes - at)
     head.copy(value, 0, 0, stampBytes)
     return value

@@ -8,7 +8,7 @@ import type { Cell, Driver, RunSettings } from '../harness/subject.js'
 import { hasCommand } from '../harness/tools.js'
 import { isTxn, type CommitOptions } from '../workloads/workloads.js'
 
-/** It shares the module, and so the pinned versions, of the judge of the same client. */
+/** It shares the module, and so the pinned versions, of the compatibility test of the same client. */
 const moduleFolder = fileURLToPath(new URL('../../../test/compat/client-go/', import.meta.url))
 const programPath = (name: string): string => fileURLToPath(new URL(`../../native/go-${name}`, import.meta.url))
 const program = programPath('load')

@@ -11,7 +11,7 @@ import { inParallel } from '../harness/processes.js'
 import type { Cell, Driver, RunSettings, System } from '../harness/subject.js'
 import { helloFrame, karstTemplates, stampBytes } from '../workloads/templates.js'
 import { isTxn, keyOf } from '../workloads/workloads.js'
-import { Dice } from '../workloads/zipf.js'
+import { Rng } from '../workloads/zipf.js'
 
 const preloadBatchKeys = 1_000
 const preloadBytesMax = 256 << 10
@@ -19,13 +19,13 @@ const preloadLanes = 4
 const auditKeys = 1_000
 
 /** TiKV's clients come through gRPC, and know the keyspace DEFAULT alone. */
-function withDoors(options: KarstOptions, pdServices: string): KarstOptions {
+function withGrpc(options: KarstOptions, pdServices: string): KarstOptions {
   const { flags = [], pdFlags = [] } = options
   return { ...options, keyspace: 0, flags: [...flags, '--grpc-addr', '127.0.0.1:0'], pdFlags: [...pdFlags, '--grpc-addr', pdServices] }
 }
 
 export interface SystemOptions extends KarstOptions {
-  readonly hasDoors?: boolean
+  readonly hasGrpc?: boolean
   /** The raw records are cut into so many, whose leaders are spread. Default 1. */
   readonly regions?: number
 }
@@ -34,7 +34,7 @@ export class KarstSystem implements System {
   readonly drivers: readonly Driver[]
   #hasTxnRecords = false
 
-  private constructor(readonly name: string, readonly cluster: KarstCluster, readonly client: ClientProcess, door: string | undefined,
+  private constructor(readonly name: string, readonly cluster: KarstCluster, readonly client: ClientProcess, grpcAddress: string | undefined,
     readonly regions: number, hasTls: boolean) {
     const native = (name: string, sharing: Driver['sharing'], isWide: boolean): Driver => ({
       client: name, sharing,
@@ -46,18 +46,18 @@ export class KarstSystem implements System {
       { client: '1 process, TypeScript', sharing: 'shared', skips: () => undefined, run: (cell, settings) => this.#typescript(cell, settings) },
       native('1 connection, native', 'shared', false),
       native('N connections, native', 'separate', true),
-      ...door === undefined ? [] : [goDriver('karst', () => Promise.resolve(door))],
+      ...grpcAddress === undefined ? [] : [goDriver('karst', () => Promise.resolve(grpcAddress))],
     ]
   }
 
   static async start(given: SystemOptions, name = 'karst'): Promise<KarstSystem> {
-    const door = given.hasDoors === true ? `127.0.0.1:${(await freePorts(1))[0]}` : undefined
-    const options = door === undefined ? given : withDoors(given, door)
+    const grpcAddress = given.hasGrpc === true ? `127.0.0.1:${(await freePorts(1))[0]}` : undefined
+    const options = grpcAddress === undefined ? given : withGrpc(given, grpcAddress)
     const cluster = await KarstCluster.open(options)
     try {
       await cluster.replicated(keyOf(0))
       const client = await ClientProcess.start('karst', cluster.pd.join(','), options.keyspace, options.tls)
-      return new KarstSystem(name, cluster, client, door, given.regions ?? 1, commandTls(options.tls) !== undefined)
+      return new KarstSystem(name, cluster, client, grpcAddress, given.regions ?? 1, commandTls(options.tls) !== undefined)
     } catch (error) {
       await cluster.stop()
       throw error
@@ -89,8 +89,8 @@ export class KarstSystem implements System {
     const kind = cell.work.mix?.parts.length === 1 ? cell.work.mix.parts[0]?.kind : undefined
     if (kind !== 'put' && kind !== 'batchPut') return undefined
     const { records } = settings
-    const dice = new Dice(settings.seed + 1)
-    const keys = Array.from({ length: Math.min(auditKeys, records) }, () => keyOf(dice.below(records)))
+    const rng = new Rng(settings.seed + 1)
+    const keys = Array.from({ length: Math.min(auditKeys, records) }, () => keyOf(rng.below(records)))
     const values = await this.cluster.connection.client.raw.batchGet(keys, { timeoutMs: 20_000 })
     const stamp = utf8(settings.stamp)
     const hits = values.filter(value => value !== undefined && equalBytes(value.subarray(0, stampBytes), stamp)).length

@@ -1,5 +1,5 @@
 import type { TxnOptions } from '../../src/client/txn/transaction.js'
-import { Dice, ScrambledZipf } from './zipf.js'
+import { Rng, ScrambledZipf } from './zipf.js'
 
 export type Operation =
   | { readonly kind: 'get' | 'put' | 'readModifyWrite' | 'insert'; readonly key: string }
@@ -66,19 +66,19 @@ function ycsb(mix: Mix, distribution: 'zipf' | 'latest'): Pick<Workload, 'make' 
 }
 
 function ycsbOperations(mix: Mix, distribution: 'zipf' | 'latest', settings: WorkloadSettings): () => Operation {
-  const dice = new Dice(settings.seed)
-  const zipf = new ScrambledZipf(settings.records, settings.theta, dice)
+  const rng = new Rng(settings.seed)
+  const zipf = new ScrambledZipf(settings.records, settings.theta, rng)
   const firstInsert = settings.records + settings.seed * 1_000_000
   let inserts = 0
   const latest = (rank: number): number =>
     rank < inserts ? firstInsert + inserts - 1 - rank : Math.max(0, settings.records - 1 - (rank - inserts))
   return () => {
-    const draw = dice.next()
+    const draw = rng.next()
     let sum = 0
     const kind = mix.find(([, share]) => draw < (sum += share))?.[0] ?? 'get'
     if (kind === 'insert') return { kind, key: keyOf(firstInsert + inserts++) }
     const key = keyOf(distribution === 'latest' ? latest(zipf.nextRank()) : zipf.next())
-    return kind === 'scan' ? { kind, key, rows: 1 + dice.below(100) } : { kind, key }
+    return kind === 'scan' ? { kind, key, rows: 1 + rng.below(100) } : { kind, key }
   }
 }
 
@@ -86,8 +86,8 @@ function single(kind: RequestKind, keys: RequestMix['keys'], operation: (number:
 Pick<Workload, 'make' | 'mix'> {
   return {
     make: settings => {
-      const dice = new Dice(settings.seed)
-      return () => operation(dice.below(keys(settings)), settings)
+      const rng = new Rng(settings.seed)
+      return () => operation(rng.below(keys(settings)), settings)
     },
     mix: { parts: [{ kind, share: 1 }], keys, isZipf: false },
   }
@@ -111,9 +111,9 @@ Pick<Workload, 'make' | 'mix'> {
   return {
     mix: undefined,
     make: settings => {
-      const dice = new Dice(settings.seed)
-      const zipf = new ScrambledZipf(Math.min(hotKeys, settings.records), settings.theta, dice)
-      const first = (): number => isHot ? zipf.next() : dice.below(Math.max(1, settings.records - 2))
+      const rng = new Rng(settings.seed)
+      const zipf = new ScrambledZipf(Math.min(hotKeys, settings.records), settings.theta, rng)
+      const first = (): number => isHot ? zipf.next() : rng.below(Math.max(1, settings.records - 2))
       return () => ({ kind: 'txn', does, keys: keys(first(), settings), commit })
     },
   }
@@ -123,10 +123,10 @@ Pick<Workload, 'make' | 'mix'> {
 export const uniformTxn = (count: number): Workload => ({
   name: `txn-uniform-${count}`, about: `transactions that read and write ${count} uniform keys`, mix: undefined,
   make: ({ seed, records }) => {
-    const dice = new Dice(seed)
+    const rng = new Rng(seed)
     return () => {
       const numbers = new Set<number>()
-      while (numbers.size < Math.min(count, records)) numbers.add(dice.below(records))
+      while (numbers.size < Math.min(count, records)) numbers.add(rng.below(records))
       return { kind: 'txn', does: 'update', keys: [...numbers].map(keyOf), commit: { onePc: false } }
     }
   },
@@ -162,8 +162,8 @@ export const workloads: readonly Workload[] = [
       (number, settings) => ({ kind: 'scan', key: keyOf(number), rows: settings.scanRows })) },
   { name: 'hot', about: '50 % put, 50 % get, on a single key',
     make: settings => {
-      const dice = new Dice(settings.seed)
-      return () => ({ kind: dice.next() < 0.5 ? 'get' : 'put', key: keyOf(0) })
+      const rng = new Rng(settings.seed)
+      return () => ({ kind: rng.next() < 0.5 ? 'get' : 'put', key: keyOf(0) })
     },
     mix: { parts: [{ kind: 'get', share: 0.5 }, { kind: 'put', share: 0.5 }], keys: () => 1, isZipf: false } },
   { name: 'ycsb-a', about: '50 % read, 50 % update, zipf', ...ycsb([['get', 0.5], ['put', 0.5]], 'zipf') },

@@ -1,5 +1,5 @@
 /** xorshift128: seeded, so that a run can be repeated. */
-export class Dice {
+export class Rng {
   #a: number
   #b = 0x9e3779b9
   #c = 0x243f6a88
@@ -35,7 +35,7 @@ export class ScrambledZipf {
   readonly #eta: number
   readonly #half: number
 
-  constructor(readonly count: number, readonly theta: number, readonly dice: Dice) {
+  constructor(readonly count: number, readonly theta: number, readonly rng: Rng) {
     let zetan = 0
     for (let i = 1; i <= count; i++) zetan += 1 / i ** theta
     const zeta2 = 1 + 1 / 2 ** theta
@@ -51,7 +51,7 @@ export class ScrambledZipf {
 
   /** Unscrambled: 0 is the hottest. */
   nextRank(): number {
-    const u = this.dice.next()
+    const u = this.rng.next()
     const uz = u * this.#zetan
     let rank: number
     if (uz < 1) rank = 0

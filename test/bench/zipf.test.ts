@@ -1,11 +1,11 @@
 import t from 'tap'
 import { keyOf, workloads, findWorkload, type Operation, type WorkloadSettings } from '../../bench/workloads/workloads.js'
-import { Dice, ScrambledZipf } from '../../bench/workloads/zipf.js'
+import { Rng, ScrambledZipf } from '../../bench/workloads/zipf.js'
 
 const settings: WorkloadSettings = { records: 1_000, theta: 0.99, seed: 7, batchKeys: 100, scanRows: 100 }
 
 t.test('ranks follow the law: rank r comes 1/(r+1)^theta as often as rank 0', async t => {
-  const zipf = new ScrambledZipf(1_000, 0.99, new Dice(3))
+  const zipf = new ScrambledZipf(1_000, 0.99, new Rng(3))
   const counts = new Array<number>(1_000).fill(0)
   const draws = 400_000
   for (let i = 0; i < draws; i++) counts[zipf.nextRank()]! += 1
@@ -21,7 +21,7 @@ t.test('ranks follow the law: rank r comes 1/(r+1)^theta as often as rank 0', as
 
 t.test('hot keys are scattered, all in range, and the same seed draws the same', async t => {
   const draw = (seed: number): number[] => {
-    const zipf = new ScrambledZipf(10_000, 0.99, new Dice(seed))
+    const zipf = new ScrambledZipf(10_000, 0.99, new Rng(seed))
     return Array.from({ length: 2_000 }, () => zipf.next())
   }
   const numbers = draw(5)

@@ -98,7 +98,7 @@ export class WatchHub implements RegionObserver {
   #isSweeping = false
   #answered = 0
   #answeredAtMs = Number.NEGATIVE_INFINITY
-  #told = 0
+  #changesSent = 0
 
   constructor(ports: WatchPorts) {
     this.#ports = ports
@@ -178,7 +178,7 @@ export class WatchHub implements RegionObserver {
   }
 
   #send(poll: Poll, part: Part): void {
-    this.#told += part.changes.length
+    this.#changesSent += part.changes.length
     this.#answers.tell(poll, part, poll.respond)
   }
 
@@ -352,7 +352,7 @@ export class WatchHub implements RegionObserver {
       watchers += polls.size
       bytes += log.bytes
     }
-    return { txn_watched_regions: this.#regions.size, txn_watchers: watchers, txn_watch_bytes: bytes, txn_watch_changes_total: this.#told }
+    return { txn_watched_regions: this.#regions.size, txn_watchers: watchers, txn_watch_bytes: bytes, txn_watch_changes_total: this.#changesSent }
   }
 }
 
