@@ -6,7 +6,7 @@ export interface Client {
   readonly remote: string
   /** undefined: the port has no TLS. */
   readonly identity?: Identity | undefined
-  /** Stores and PD members have proved the cluster secret. Default: client. */
+  /** The connection's role. Default: client. A store or PD member has proved its role with the cluster secret. */
   readonly role?: 'client' | 'store' | 'pd' | undefined
 }
 

@@ -24,7 +24,7 @@ export interface Unstarted {
   start(deadline: Deadline): Promise<SnapshotReads>
 }
 
-/** An older store ignores `obtainsTs`, and a read of the latest version has no effect there. */
+/** The read's fallback timestamp. An older store ignores `obtainsTs` and reads the latest version, which has no side effect there. */
 const at: Requests['KvGet']['at'] =
   { ts: tsMax, isolation: 'SI', resolvedLocks: [], committedLocks: [], isReplicaRead: false, needCommitTs: false }
 

@@ -72,7 +72,7 @@ class WatchStream {
 
   async #create(request: WatchCreateRequest): Promise<void> {
     const { env, etcd } = this.#access
-    // "From now" must not include a write that another member acknowledged earlier.
+    // Sync first, so that a watch that starts now does not deliver a write that another member acknowledged earlier.
     if (request.startRevision === 0n) await etcd.sync()
     if (this.#stream.call.isEnded) return
     const cancelReason = this.#refusal(request) ?? this.#takePlace()

@@ -13,7 +13,7 @@ const memberUrlPrefix = 'doors/'
 const etcdPrefix = 'etcd/'
 export const etcdKeyBytesMax = limits.keyBytesMax - etcdPrefix.length
 const externalTsKey = 'external-ts'
-/** Every key of this store starts with one of these. */
+/** The prefixes of all keys that the metadata store writes. */
 export const metadataPrefixes = [memberUrlPrefix, etcdPrefix, externalTsKey] as const
 
 const tsOf = (text: Uint8Array | undefined): bigint => text === undefined ? 0n : BigInt(new TextDecoder().decode(text))

@@ -63,7 +63,7 @@ async function serverInfo({ folder }: DiagnosedNode, type: number): Promise<Serv
   return (await Promise.all(chosen.map(([, read]) => read()))).flat()
 }
 
-/** RE2's syntax, as in TiDB, and its linear time. */
+/** Compiles the search patterns with RE2, which has TiDB's syntax and runs in linear time. */
 async function matcherOf(patterns: readonly string[]): Promise<(message: string) => boolean> {
   const { patternsMax, patternLengthMax } = diagnosticsLimits
   if (patterns.length > patternsMax || patterns.some(({ length }) => length > patternLengthMax)) {

@@ -33,8 +33,8 @@ function firstsOf(bases: Bases): Listeners {
   const [address = '', status = '', grpc = '', standard = ''] = [addr, statusAddr, grpcAddr, standardAddr].map(key => bases[key])
   return {
     address, grpc, status: status && `${hostOf(status)}:${plus(address, steps.storeStatus)}`,
-    // By default a store uses its own port plus 1000. If its own port is chosen at random, that one may be taken, so choose it at random
-    // too.
+    // The standard gRPC port defaults to the store's port plus 1000. For a random store port that may be taken, so pick a free one
+    // instead.
     standardGrpc: standard || (address !== '' && portOf(address) === 0 ? address : ''),
   }
 }

@@ -352,7 +352,9 @@ export class WatchHub implements RegionObserver {
       watchers += polls.size
       bytes += log.bytes
     }
-    return { txn_watched_regions: this.#regions.size, txn_watchers: watchers, txn_watch_bytes: bytes, txn_watch_changes_total: this.#changesSent }
+    return {
+      txn_watched_regions: this.#regions.size, txn_watchers: watchers, txn_watch_bytes: bytes, txn_watch_changes_total: this.#changesSent,
+    }
   }
 }
 
