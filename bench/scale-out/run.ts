@@ -65,7 +65,8 @@ class ScaleOut {
     this.#options = options
     this.#context = context
     const share = shareOf(options)
-    const caps = this.#caps = share === undefined || options.capWith === 'none' ? undefined : openCpuCaps(share * Math.min(...rows.map(row => row.capFactor)), options.capWith)
+    const leastFactor = Math.min(...rows.map(row => row.capFactor))
+    const caps = this.#caps = share === undefined || options.capWith === 'none' ? undefined : openCpuCaps(share * leastFactor, options.capWith)
     this.results = { cap: caps && { share: share!, method: caps.method }, rows: [], failed: 0 }
   }
 

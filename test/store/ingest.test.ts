@@ -2,7 +2,8 @@ import t from 'tap'
 import type { Test } from 'tap'
 import { utf8 } from '../../src/common/bytes.js'
 import type { ServerError } from '../../src/common/errors.js'
-import { regionId, ts } from '../../src/common/ids.js'
+import { logIndex, peerId, regionId, ts } from '../../src/common/ids.js'
+import { singleKey } from '../../src/common/key-range.js'
 import { encodeBytes } from '../../src/common/memcomparable.js'
 import type { Result } from '../../src/common/result.js'
 import { Cf } from '../../src/engine/api.js'
@@ -71,6 +72,31 @@ class Importing extends Stores {
     t.same(this.fatal, [])
   }
 }
+
+await t.test('no replica serves a read while its engine ingests', async t => {
+  const stores = new Importing()
+  const prepared = stores.prepare(rowsOf('v', 'a', 'b'))
+  const held = stores.machines.map(({ engine }) => {
+    const files = engine!.ingestFiles
+    const [ingest, calls] = [files.ingest.bind(files), [] as (() => void)[]]
+    files.ingest = (...call) => { calls.push(() => { ingest(...call) }) }
+    return calls
+  })
+  if (prepared.ok) prepared.value.propose(() => {}, () => {})
+  stores.must('every replica ingests', () => held.every(calls => calls.length > 0))
+  const seen: unknown[] = []
+  for (const machine of stores.machines) {
+    const context = { ...stores.context(stores.region(1)), peerId: peerId(0) }
+    const done = (result: Outcome<unknown>): void => { seen.push(result.ok && stores.row(machine, 'b')) }
+    machine.store!.readReplica(context, singleKey(utf8('b')), logIndex(0), done)
+    if (machine === stores.leader(1)) machine.store!.read(context, singleKey(utf8('b')), done)
+  }
+  stores.world.until(() => seen.length > 0, 50)
+  t.same(seen, [])
+  for (const calls of held) calls[0]!()
+  stores.must('the reads end', () => seen.length === 4)
+  t.same(seen, ['v', 'v', 'v', 'v'])
+})
 
 await t.test('followers fetch a file before its small entry, and every store removes it afterwards', async t => {
   const stores = new Importing()

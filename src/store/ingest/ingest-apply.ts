@@ -160,6 +160,9 @@ export class IngestApply {
         continue
       }
       const waiting: (() => void)[] = this.#afterRunning = []
+      // Rows without a sequence number would appear in an engine snapshot that is taken meanwhile, so the region's reads wait.
+      const { grownIndex } = job.peer
+      job.peer.grownIndex = job.index
       shared.env.failpoint('ingest.flushed')
       shared.engine.ingestFiles.ingest(held.map(({ file }) => file), result => {
         shared.guarded(() => {
@@ -170,7 +173,10 @@ export class IngestApply {
             this.counts.ingests++
             for (const { file } of held) this.counts.bytes += file.bytes
             markDirty(job.peer)
-          } else this.#onFailed(job, held, result.error)
+          } else {
+            job.peer.grownIndex = grownIndex
+            this.#onFailed(job, held, result.error)
+          }
           for (const run of waiting) run()
           this.#next()
         })

@@ -116,7 +116,7 @@ export class Peer implements Locality {
   readonly removals: Removals
   /** The index of the last split or PrepareMerge proposed here. Until it is applied, another region may own part of this range. */
   shapeIndex = logIndex(0)
-  /** The index of the last CommitMerge. Until it is visible, some of the source's rows may be missing here. */
+  /** The index of the last CommitMerge or ingest. Until it is visible, some of its rows may be missing here, so reads wait. */
   grownIndex = logIndex(0)
   /** A merge of this region is being prepared. Writes wait until it has begun or failed. */
   isFreezing = false
