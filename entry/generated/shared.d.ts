@@ -1161,7 +1161,7 @@ interface BackupRange {
         readonly sha256: Uint8Array;
         readonly storedBytes: number;
     }[];
-    /** 0: the rows are raw. */
+    /** The commit timestamp of the rows; 0 if they are raw. */
     readonly commitTs: Ts;
     /** The rows to stage. An empty end is open. */
     readonly start: Uint8Array;
@@ -1203,7 +1203,10 @@ interface BulkRequests extends IngestRequests {
         readonly target: ExportTarget | undefined;
         readonly range: ExportRange | undefined;
     };
-    /** Stages rows of a backup for IngestFiles. Without a range it checks the target, and without that only whether the store can. */
+    /**
+     * Stages rows of a backup for IngestFiles. Without a range it only checks the target. Without a target it only checks that the store
+     * supports the request.
+     */
     StageBackup: {
         readonly target: ExportTarget | undefined;
         readonly range: BackupRange | undefined;
