@@ -11,7 +11,7 @@ const stepMsMax = 4
 /** What counts of a sync. */
 const diskMsMax = 10
 
-const real = { nowMs: performance.now.bind(performance), wallMs: Date.now, bootMs: addon.bootTimeMs, setTimeout, clearTimeout }
+const real = { nowMs: performance.now.bind(performance), wallMs: Date.now, bootMs: addon.bootTimeMs, setTimeout, clearTimeout, fetch }
 let readAtMs = real.nowMs()
 let steadyMs = readAtMs
 let isDiskLate = false
@@ -44,6 +44,13 @@ function clearSteadyTimeout(timer: NodeJS.Timeout): void {
   real.clearTimeout(successors.get(timer))
 }
 
+/** A server closes an idle connection by the real time, so `fetch` would keep it for too long and then fail on it. */
+function fetchOnce(url: string | URL, options?: RequestInit): Promise<Response> {
+  const headers = new Headers(options?.headers)
+  headers.set('connection', 'close')
+  return real.fetch(url, { ...options, headers })
+}
+
 /**
  * From now on for the nodes' clocks, `performance.now`, `Date.now` and `setTimeout` of this process. Call it before a node starts.
  * Another call only corrects the wall clock, so that a file does not inherit the lag of those before it.
@@ -57,7 +64,7 @@ export function useSteadyClock(): void {
   performance.now = nowMs
   Date.now = () => Math.floor(wallBaseMs + nowMs())
   addon.bootTimeMs = () => bootBaseMs + nowMs()
-  Object.assign(globalThis, { setTimeout: setSteadyTimeout, clearTimeout: clearSteadyTimeout })
+  Object.assign(globalThis, { setTimeout: setSteadyTimeout, clearTimeout: clearSteadyTimeout, fetch: fetchOnce })
   setInterval(() => {
     isDiskLate = logWaitsMs() > diskMsMax
     nowMs()
