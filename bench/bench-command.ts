@@ -105,7 +105,7 @@ ${bulkParts.map(({ name, about }) => `  ${name.padEnd(13)} ${about}`).join('\n')
 A row is put, get, any optimistic transaction workload, or one of the SQL rows. The default is:
 ${tikvRows.map(({ name, about }) => `  ${name.padEnd(13)} ${about}`).join('\n')}
 
-chart FILE --svg OUT draws the --json file of an earlier run with --vs tikv.
+chart [FILE] --svg OUT draws the --json file of an earlier run with --vs tikv, the one in --scale-out, or both.
 
 Without --pd, the command starts PD and three stores on loopback, and deletes their data at the end.
 Both karst and etcd sync each put on a majority before they acknowledge it.
@@ -237,7 +237,9 @@ function tikvOf(names: readonly string[], { vs, tikvDir, pd, client, rate }: Ben
 }
 
 function chartOf([file, ...more]: readonly string[], { svg, scaleOut }: BenchOptions, command: Command): Omit<Special, 'about'> {
-  if (file === undefined || more.length > 0 || svg === undefined) command.error('error: chart needs one --json file of --vs tikv, and --svg', usage)
+  if ((file ?? scaleOut) === undefined || more.length > 0 || svg === undefined) {
+    command.error('error: chart needs one --json file of --vs tikv or --scale-out, and --svg', usage)
+  }
   return { name: 'chart', run: async () => { (await import('./tikv/chart-files.js')).redraw(file, scaleOut, svg) } }
 }
 

@@ -36,11 +36,13 @@ export function writeChart(path: string, data: ChartData): void {
   writeFileSync(path, drawChart(data))
 }
 
+const readComparison = (path: string): Omit<ChartData, 'curves'> => readResult(path, 'karst bench --vs tikv', ({ subject, outcomes }: ChartData) => {
+  requireFigures(outcomes.flatMap(outcome => figureNames.flatMap(name => [outcome[name].ratio.median, outcome[name].ratio.high])))
+  return { subject, outcomes }
+})
+
 /** `karst bench chart` */
-export function redraw(comparisonPath: string, scaleOutPath: string | undefined, svgPath: string): void {
-  const comparison = readResult(comparisonPath, 'karst bench --vs tikv', ({ subject, outcomes }: ChartData) => {
-    requireFigures(outcomes.flatMap(outcome => figureNames.flatMap(name => [outcome[name].ratio.median, outcome[name].ratio.high])))
-    return { subject, outcomes }
-  })
+export function redraw(comparisonPath: string | undefined, scaleOutPath: string | undefined, svgPath: string): void {
+  const comparison = comparisonPath === undefined ? { subject: '', outcomes: [] } : readComparison(comparisonPath)
   writeChart(svgPath, { ...comparison, curves: scaleOutPath === undefined ? [] : readCurves(scaleOutPath) })
 }

@@ -51,15 +51,12 @@ const muted = { fill: colors.muted }
 const dashed = { 'stroke-dasharray': '3 3' }
 
 export function drawChart({ subject, outcomes, curves }: ChartData): string {
-  const barsBottom = barsTop + rowHeight * outcomes.length + margin
+  const barsBottom = outcomes.length === 0 ? margin / 2 : barsTop + rowHeight * outcomes.length + margin
   const height = barsBottom + (curves.length === 0 ? 0 : plot.top + plot.height + plot.bottom)
-  const title = `karst ÷ ${subject}`
+  const title = outcomes.length === 0 ? 'Scale-out of karst' : `karst ÷ ${subject}`
   const parts = [
-    element('title', {}, escapeXml(title)), element('rect', { width, height, fill: '#fff' }), text(margin, 28, title, heading),
-    text(margin, 48, 'Blue: karst is better. Orange: TiKV is better. Grey: the 95% interval includes the dashed line, where they are equal.', muted),
-    ...outcomes.map((outcome, row) => text(margin, barsTop + rowHeight * row + 15, `${outcome.title}, ${outcome.inFlight} in flight`)),
-    ...figureNames.flatMap((name, at) => drawPanel(name, outcomes, margin + labelWidth + panelWidth * at)),
-    ...curves.length === 0 ? [] : drawCurves(curves, barsBottom),
+    element('title', {}, escapeXml(title)), element('rect', { width, height, fill: '#fff' }),
+    ...outcomes.length === 0 ? [] : drawRatios(title, outcomes), ...curves.length === 0 ? [] : drawCurves(curves, barsBottom),
   ]
   const root = {
     xmlns: 'http://www.w3.org/2000/svg', viewBox: `0 0 ${width} ${height}`, width, height, role: 'img', fill: colors.text,
@@ -67,6 +64,13 @@ export function drawChart({ subject, outcomes, curves }: ChartData): string {
   }
   return `${element('svg', root, `\n${parts.join('\n')}\n`)}\n`
 }
+
+const drawRatios = (title: string, outcomes: readonly Outcome[]): string[] => [
+  text(margin, 28, title, heading),
+  text(margin, 48, 'Blue: karst is better. Orange: TiKV is better. Grey: the 95% interval includes the dashed line, where they are equal.', muted),
+  ...outcomes.map((outcome, row) => text(margin, barsTop + rowHeight * row + 15, `${outcome.title}, ${outcome.inFlight} in flight`)),
+  ...figureNames.flatMap((name, at) => drawPanel(name, outcomes, margin + labelWidth + panelWidth * at)),
+]
 
 function drawPanel(name: FigureName, outcomes: readonly Outcome[], left: number): string[] {
   const ratios = outcomes.map(outcome => outcome[name].ratio)

@@ -38,6 +38,8 @@ t.test('the chart draws saved results, and escapes their text', async t => {
   t.notMatch(svg, /NaN|undefined|Infinity/)
   const bars = [...svg.matchAll(/<rect x=[^>]*fill="(#\w+)"><\/rect>\n<text[^>]*>([\d.]+)</g)].map(([, fill, ratio]) => `${ratio} ${fill}`)
   t.same(bars, ['2.00 #0b6fb8', '0.50 #0b6fb8', '1.00 #8c959f', '1.50 #d1600a'], 'more throughput and less latency win, more memory loses')
+  redraw(undefined, scaleOut, path)
+  t.match(readFileSync(path, 'utf8'), /^(?!.*TiKV).*3\.50×/s, 'the curve alone')
   t.throws(() => { redraw(scaleOut, undefined, path) }, /cannot draw .*scale.json.*--vs tikv --json/)
   t.throws(() => { redraw(comparison, comparison, path) }, /cannot draw .*tikv.json.*scale-out --json/)
   t.throws(() => { redraw(comparison, save('empty.json', { rows: [] }), path) }, /it has no rows/)
