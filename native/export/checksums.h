@@ -47,10 +47,16 @@ struct KeyDigest {
   uint64_t keys = 0;
   uint32_t sum = 0;
 
-  void Add(const rocksdb::Slice& key) {
-    uint32_t hash = 0x811c9dc5U;
-    for (size_t at = 0; at < key.size(); at++) hash = (hash ^ static_cast<uint8_t>(key[at])) * 0x01000193U;
+  /** Adds a key to this digest, and the key with its stored commit timestamp to `versions`. */
+  void AddVersion(const rocksdb::Slice& key, const rocksdb::Slice& commitTs, KeyDigest* versions) {
+    const uint32_t hash = Fnv(0x811c9dc5U, key);
     AddHash(hash);
+    versions->AddHash(Fnv(hash, commitTs));
+  }
+
+  static uint32_t Fnv(uint32_t hash, const rocksdb::Slice& bytes) {
+    for (size_t at = 0; at < bytes.size(); at++) hash = (hash ^ static_cast<uint8_t>(bytes[at])) * 0x01000193U;
+    return hash;
   }
 
   /** For a digest of rows, which only stores compute. The key's length is the seed, so that no byte can pass from key to value. */

@@ -173,8 +173,8 @@ Failure RunStep(FileSet& set, const Attachment& attachment, const std::string& s
   *results = {PackedNumbers({set.bytesRead()}), set.resume()};
   if (!isLast && !set.isComplete()) return {};
   if (const rocksdb::Status status = set.Finish(); !status.ok()) return Failure::Of(status);
-  const auto& digests = set.digests();
-  results->push_back(PackedNumbers({digests[0].keys, digests[0].sum, digests[1].keys, digests[1].sum, digests[2].keys, digests[2].sum}));
+  std::string& digests = results->emplace_back();
+  for (const KeyDigest& digest : set.digests()) digests += PackedNumbers({digest.keys, digest.sum});
   results->insert(results->end(), set.firstKeys().begin(), set.firstKeys().end());
   for (ExportedFile& file : set.files()) {
     results->push_back(PackedNumbers({file.rows, file.rowBytes, file.crc64Xor}));

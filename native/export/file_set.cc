@@ -94,12 +94,12 @@ void FileSet::ReadVersions(Readers& readers) {
     std::copy_n(VersionTs(rows), kTimestampBytes, deletedAt.begin());
     std::copy_n(record.startTs(), kTimestampBytes, deletedAt.begin() + kTimestampBytes);
   }
+  if (spec_.isNative && exists) digests_[0].AddVersion(storedKey_, {VersionTs(rows), kTimestampBytes}, &digests_[3]);
   const char* onlyTs = sinceTs + kTimestampBytes;
   if (exists && isChanged && (IsTsZero(onlyTs) || IsSameTs(VersionTs(rows), onlyTs))) AddPut(readers, record);
   const bool existed = spec_.isNative && isIncremental && readers.before.ReadVersions(rows, engineKey_) == KeyReader::kValue;
   if (isDeleted && (existed || !spec_.isNative)) AddDelete(source, deletedAt.data(), deletedAt.data() + kTimestampBytes);
-  if (spec_.isNative && exists) digests_[0].Add(storedKey_);
-  if (existed) digests_[1].Add(storedKey_);
+  if (existed) digests_[1].AddVersion(storedKey_, {VersionTs(rows), kTimestampBytes}, &digests_[4]);
   for (int steps = 0; IsVersionOf(rows, engineKey_); steps++) {
     bytesRead_ += rows.value().size();
     if (steps < kNearRows) rows.Next();

@@ -59,8 +59,8 @@ class FileSet {
   std::array<ExportedFile, 3>& files() { return files_; }
   /** The stored keys of the first put or raw row, and of the first delete. */
   const std::array<std::string, 2>& firstKeys() const { return firstKeys_; }
-  /** Of the keys that exist at the read's timestamp, and at the previous backup's; then of the puts or raw rows, with values. */
-  const std::array<KeyDigest, 3>& digests() const { return digests_; }
+  /** Of the keys at the read's timestamp, and at the previous backup's; of the puts or raw rows; of the versions at both timestamps. */
+  const std::array<KeyDigest, 5>& digests() const { return digests_; }
 
  private:
   /** What a step reads with. */
@@ -88,7 +88,7 @@ class FileSet {
   const FileSpec spec_;
   std::array<ExportedFile, 3> files_;
   std::array<std::string, 2> firstKeys_;
-  std::array<KeyDigest, 3> digests_;
+  std::array<KeyDigest, 5> digests_;
   std::string resume_;
   uint64_t bytesRead_ = 0;
   uint64_t bytes_ = 0;

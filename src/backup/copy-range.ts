@@ -2,8 +2,7 @@
 import { compareBytes, copyBytes, emptyBytes } from '../common/bytes.js'
 import type { Ts } from '../common/ids.js'
 import type { EngineRange } from '../common/key-codec.js'
-import type { Row } from '../common/rows.js'
-import type { ClusterLink } from './cluster-link.js'
+import type { ClusterLink, Page } from './cluster-link.js'
 import { BackupError } from './errors.js'
 import { FileWriter } from './format.js'
 import type { BackupFolder, Part } from './format.js'
@@ -23,8 +22,8 @@ export async function copyRaw({ link, folder, tasks }: Copy, range: EngineRange)
 
 export async function copyAll({ link, folder, tasks, ts }: Copy, range: EngineRange): Promise<Part> {
   const [writer, digest] = [new FileWriter(folder, 'put'), emptyDigest()]
-  for await (const { rows, bytes } of link.txnPages(range, ts)) {
-    for (const { key } of rows) addKey(digest, key)
+  for await (const { rows, commitTs, bytes } of link.txnPages(range, ts, { needCommitTs: true })) {
+    for (const [at, { key }] of rows.entries()) addKey(digest, key, commitTs[at])
     await writer.add(rows)
     await tasks.pace(bytes)
   }
@@ -35,24 +34,24 @@ export async function copyAll({ link, folder, tasks, ts }: Copy, range: EngineRa
 export async function copyChanges({ link, folder, tasks, ts }: Copy, range: EngineRange, baseTs: Ts): Promise<Part> {
   const [puts, deletes] = [new FileWriter(folder, 'put'), new FileWriter(folder, 'delete')]
   const [digest, baseDigest] = [emptyDigest(), emptyDigest()]
-  const basePages = link.txnPages(range, baseTs, { keysOnly: true })
-  let baseRows: readonly Row[] = []
+  const basePages = link.txnPages(range, baseTs, { keysOnly: true, needCommitTs: true })
+  let base: Page = { rows: [], commitTs: [], bytes: 0 }
   let baseAt = 0
   // Advances the base's scan up to a key that exists at `ts`, or to its end. What it passes on the way was deleted.
   const passBase = async (until: Uint8Array | undefined): Promise<void> => {
     for (;;) {
-      const key = baseRows[baseAt]?.key
+      const key = base.rows[baseAt]?.key
       if (key === undefined) {
         const page = await basePages.next()
         if (page.done === true) return
-        baseRows = page.value.rows
+        base = page.value
         baseAt = 0
         await tasks.pace(page.value.bytes)
         continue
       }
       const order = until === undefined ? -1 : compareBytes(key, until)
       if (order > 0) return
-      addKey(baseDigest, key)
+      addKey(baseDigest, key, base.commitTs[baseAt])
       baseAt++
       if (order === 0) return
       // Copy the key, so that a few rows do not keep many pages alive.
@@ -60,8 +59,8 @@ export async function copyChanges({ link, folder, tasks, ts }: Copy, range: Engi
     }
   }
   for await (const { rows, commitTs, bytes } of link.txnPages(range, ts, { keysOnly: true, needCommitTs: true })) {
-    for (const { key } of rows) {
-      addKey(digest, key)
+    for (const [at, { key }] of rows.entries()) {
+      addKey(digest, key, commitTs[at])
       await passBase(key)
     }
     const changed = rows.flatMap(({ key }, at) => commitTs[at]! > baseTs ? [copyBytes(key)] : [])

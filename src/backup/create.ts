@@ -12,7 +12,7 @@ import { BackupError, isDamage } from './errors.js'
 import { BackupFolder, storedFiles } from './format.js'
 import type { DataFile, Manifest, Part, Plan } from './format.js'
 import { GcBarriers } from './gc-barriers.js'
-import { sameDigest, sumDigests } from './key-digest.js'
+import { sameVersions, sumDigests } from './key-digest.js'
 import { checkOwner, writeIdentity } from './location.js'
 import { RestoreState } from './restore-state.js'
 import { cutRange, dataRanges } from './spaces.js'
@@ -56,7 +56,7 @@ export async function createBackup(link: ClusterLink, storage: BackupStorage, op
     if (!isResumed) await writePlan(folder, plan).catch((error: unknown) => barrier.dropAndThrow(error))
     const access = options.isDirect === false ? undefined : await StoreAccess.open(link, 'Export', folder)
     const parts = await copyRanges({ link, folder, access }, plan, options)
-    if (base !== undefined && !sameDigest(sumDigests(parts.map(part => part.baseDigest)), base.manifest.digest)) {
+    if (base !== undefined && !sameVersions(sumDigests(parts.map(part => part.baseDigest)), base.manifest.digest)) {
       await barrier.dropAndThrow(new BackupError('BaseUnusable', `keys were destroyed or ingested outside transactions since backup ${
         base.folder.name}, for example when GC removed a dropped table. ${fullAdvice}`))
     }

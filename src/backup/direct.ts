@@ -10,6 +10,7 @@ import type { Copy } from './copy-range.js'
 import { sstFileBytes } from './format.js'
 import type { DataFile, FileKind, Part } from './format.js'
 import { emptyDigest, sumDigests } from './key-digest.js'
+import type { KeyDigest } from './key-digest.js'
 import { internalRange } from './spaces.js'
 import type { RowKind } from './spaces.js'
 import type { StoreAccess } from './store-access.js'
@@ -62,7 +63,8 @@ export async function exportDirectly(
       access.obstacle ??= `the leader of region ${region.regionId} failed: ${failure}`
       break
     }
-    const [digest = emptyDigest(), baseDigest = emptyDigest(), rowDigest] = digests
+    const at = (index: number): KeyDigest => ({ ...digests[index] ?? emptyDigest(), versions: digests[index + 3]?.sum })
+    const [digest, baseDigest, rowDigest] = [at(0), at(1), digests[2]]
     const part = { files: dataFiles(kind, files, rowDigest?.sum), digest, baseDigest }
     parts.push(part)
     from = resume ?? endWithin(end, region)

@@ -49,7 +49,7 @@ export interface BuiltFile {
 export interface BuiltSet {
   /** None of them is empty. */
   readonly files: readonly BuiltFile[]
-  /** Digests of the transactional keys that exist at `ts` and at `sinceTs` (backup/key-digest.ts), and of the puts or raw rows. */
+  /** Digests (backup/key-digest.ts) of the keys at `ts` and at `sinceTs`, of the puts or raw rows, and of the versions at both. */
   readonly digests: readonly { readonly keys: number; readonly sum: number }[]
 }
 
@@ -88,7 +88,7 @@ export class FileSetBuilder {
     const [read, resume, digests, firstPut, firstDelete, ...rest] =
       await called(() => addon.exportStep(this.#handle, path, id, start, end, stepBytes, Number(isLast)))
     const built = digests && {
-      digests: [0, 2, 4].map(at => ({ keys: numberAt(digests, at), sum: numberAt(digests, at + 1) })),
+      digests: [0, 2, 4, 6, 8].map(at => ({ keys: numberAt(digests, at), sum: numberAt(digests, at + 1) })),
       files: (['default', 'write', 'deletes'] as const).map((part, at) => {
         const [counts, bytes] = [rest[2 * at]!, rest[2 * at + 1]!]
         const firstKey = part === 'deletes' ? firstDelete! : firstPut!

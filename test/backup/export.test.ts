@@ -306,6 +306,16 @@ await t.test('karst backup', async t => {
   t.match(await create(apart), { rows: 202, warnings: [/rows passed through this command.*store \d+: cannot read .*\.token/] })
   t.same([formatsOf(await newest(apart)), readdirSync(location)], [['put gzip', 'raw gzip'], namesThere])
 
+  await t.test('a value that is ingested below the base makes it unusable', async t => {
+    const replaced = new DirectoryStorage(join(root, 'replaced'))
+    const [commitTs, key] = [await client.pd.tso(1), KeyCodec.keyspace(0).toStored(bytes('key6'))]
+    await create(replaced)
+    const rows = PackedRows.of([{ key, value: bytes('ingested') }])
+    await onCluster(source, link => link.call('KvIngest', 'idempotentWrite', encodeBytes(key), context => ({ context, commitTs, rows, deletes: [] })))
+    for (const isDirect of [true, false]) await t.rejects(create(replaced, { isIncremental: true, isDirect }), { code: 'BaseUnusable' })
+    await create(apart)
+  })
+
   await t.test('to S3, with a write that fails and one that is lost', { skip: !isLong }, async t => {
     const s3 = await S3Server.start()
     t.teardown(() => { s3.close() })
