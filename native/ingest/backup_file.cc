@@ -39,7 +39,8 @@ class BackupReader {
       if (storedKey_.size() > rules_.keyBytesMax) return BadRow("is too long", storedKey_);
       if (Status status = file_.commitTs == 0 ? AddRaw(key, keys_->value()) : AddVersion(key, keys_->value()); !status.ok()) return status;
       if (writer_->bytes() > file_.bytesMax) {
-        return Status::InvalidArgument("its rows take more than " + std::to_string(file_.bytesMax) + " bytes, which is the limit");
+        return Status::InvalidArgument("its rows take more than " + std::to_string(file_.bytesMax) +
+                                       " bytes, which is the limit: add disk space, or raise import.max-staged-size");
       }
     }
     return isStopping ? Status::ShutdownInProgress() : keys_->status();

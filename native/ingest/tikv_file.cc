@@ -43,7 +43,8 @@ class Converter {
       const uint64_t before = writer_->bytes();
       if (Status status = AddRow(rows->value()); !status.ok()) return status;
       if (writer_->bytes() > file_.bytesMax) {
-        return Status::InvalidArgument("its rows take more than " + std::to_string(file_.bytesMax) + " bytes, which is the limit");
+        return Status::InvalidArgument("its rows take more than " + std::to_string(file_.bytesMax) +
+                                       " bytes, which is the limit: add disk space, or raise import.max-staged-size");
       }
       if (writer_->bytes() == before) continue;
       if ((*range)[0].empty()) (*range)[0] = key_;

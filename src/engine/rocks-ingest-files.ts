@@ -1,3 +1,4 @@
+import { createHash } from 'node:crypto'
 import { mkdirSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import { open, rm } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
@@ -5,7 +6,7 @@ import { ignore } from '../common/assert.js'
 import { compareBytes, concatBytes, emptyBytes, toHex, utf8 } from '../common/bytes.js'
 import { StorageError } from '../common/errors.js'
 import type { Ts } from '../common/ids.js'
-import { parseJson } from '../common/json.js'
+import { isObject, parseJson } from '../common/json.js'
 import { afterKey } from '../common/key-range.js'
 import { err, ok } from '../common/result.js'
 import type { StagedRowRules } from '../common/staged-rows.js'
@@ -74,8 +75,8 @@ export class RocksIngestFiles implements IngestFiles {
     for (const name of names) {
       const number = parseInt(name)
       this.#lastFile = Math.max(this.#lastFile, number)
-      const parsed = name.endsWith('.json') ? parseJson(readFileSync(join(this.#folder, name), 'utf8')) : undefined
-      if (parsed?.ok === true) files.set(number, fileOf(join(this.#folder, String(number)), parsed.value as Description))
+      const description = name.endsWith('.json') ? parseDescription(readFileSync(join(this.#folder, name), 'utf8')) : undefined
+      if (description !== undefined) files.set(number, fileOf(join(this.#folder, String(number)), description))
     }
     for (const name of names) if (!files.has(parseInt(name)) || name.endsWith('.download')) rmSync(join(this.#folder, name))
     return [...files].sort(([left], [right]) => left - right).map(([, file]) => file)
@@ -129,7 +130,8 @@ export class RocksIngestFiles implements IngestFiles {
       // Call `done` outside the promise chain, so that an exception in it is not swallowed.
       setImmediate(() => { if (!this.#isClosed) done(result) })
     }
-    writeDurably(`${stem}.json`, JSON.stringify(description)).then(() => { finish(ok(file)) }, (error: unknown) => {
+    const text = JSON.stringify({ description, sha256: hashOf(description) })
+    writeDurably(`${stem}.json`, text).then(() => { finish(ok(file)) }, (error: unknown) => {
       const { code, message } = error as NodeJS.ErrnoException
       finish(err(new StorageError(code === 'ENOSPC' || code === 'EDQUOT' ? 'noSpace' : 'io', message, { cause: error })))
     })
@@ -183,6 +185,15 @@ export class RocksIngestFiles implements IngestFiles {
       done?.(Array.isArray(result) ? ok(result) : err(storageError(result) as StorageError))
     }
   }
+}
+
+const hashOf = (description: unknown): string => createHash('sha256').update(JSON.stringify([description])).digest('hex')
+
+/** undefined: it is torn or damaged. A wrong number of parts would lose rows on this replica alone. */
+function parseDescription(text: string): Description | undefined {
+  const parsed = parseJson(text)
+  const { description, sha256 } = parsed.ok && isObject(parsed.value) ? parsed.value : {} as Record<string, unknown>
+  return sha256 === hashOf(description) ? description as Description : undefined
 }
 
 function descriptionOf(label: Uint8Array, [smallest, largest, packed]: readonly Uint8Array[]): Description {

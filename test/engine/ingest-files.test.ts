@@ -1,4 +1,4 @@
-import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import t from 'tap'
@@ -102,4 +102,17 @@ await t.test('bad rows and damaged files are refused', async t => {
   writeFileSync(join(path, 'ingest', '4-2-0'), 'damage', { flag: 'r+' })
   await t.rejects(awaited<undefined>(done => { rocks.ingestFiles.ingest([file], done) }), { code: 'invalid' })
   t.equal(rocks.get(Cf.Default, key(0)), undefined, 'nothing of it is ingested')
+})
+
+await t.test('a file whose description is damaged is dropped at the start', async t => {
+  const path = newFolder()
+  const rocks = openRocksEngine({ path })
+  t.teardown(() => rocks.close())
+  rocks.ingestFiles.list()
+  for (const [at, [good, bad]] of ([['[1,1,1]', '[0,1,1]'], ['"parts"', '"party"'], [/.*/, 'null']] as const).entries()) {
+    await stage(rocks, [rowsOf(3)])
+    const description = join(path, 'ingest', `${at + 1}.json`)
+    writeFileSync(description, readFileSync(description, 'utf8').replace(good, bad))
+    t.same([rocks.ingestFiles.list(), readdirSync(join(path, 'ingest'))], [[], []])
+  }
 })

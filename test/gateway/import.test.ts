@@ -297,3 +297,19 @@ await t.test('a damaged or oversized file is refused, or gives the same rows', a
     else t.match(refusal, /cannot restore .*flipped_write.sst/)
   }
 })
+
+await t.test('a cancelled download does not wait for the speed limit', async () => {
+  const open = (): number => cluster.stores[0]!.store!.metrics()['ingest_staged_files']!
+  const [own, context] = [new Importer(true, 't'), await v1.context('l')]
+  await own.sst.call('SetDownloadSpeedLimit', { speedLimit: 1n })
+  const streams = Array.from({ length: 8 }, () => own.sst.stream('Download').on('error', () => {}))
+  const before = open()
+  for (const stream of streams) {
+    const sst = { uuid: randomBytes(16), cfName: 'write', regionId: context.regionId, regionEpoch: context.regionEpoch }
+    stream.end(codecOf<pb.DownloadRequest>('import_sstpb.DownloadRequest')
+      .encode({ sst, name: 'good_write.sst', storageBackend: { local: { path: backups } } }))
+  }
+  await waitFor('the downloads', patienceMs, () => open() >= 8 || undefined)
+  for (const stream of streams) stream.cancel()
+  await waitFor('their end', patienceMs, () => open() <= before || undefined)
+})

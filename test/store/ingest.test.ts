@@ -6,6 +6,7 @@ import { logIndex, peerId, regionId, ts } from '../../src/common/ids.js'
 import { singleKey } from '../../src/common/key-range.js'
 import { encodeBytes } from '../../src/common/memcomparable.js'
 import type { Result } from '../../src/common/result.js'
+import type { TikvFile } from '../../src/common/tikv-file.js'
 import { Cf } from '../../src/engine/api.js'
 import { BatchWriter } from '../../src/engine/batch-writer.js'
 import { versionKey } from '../../src/mvcc/keys.js'
@@ -357,4 +358,22 @@ await t.test('a bad record fails one ingest, and leaves the region open', async 
   t.match(ingest(withZero), { error: { reason: /commit timestamp 0/ } })
   t.match(ingest(version('b', 5n, WriteType.Put)), { ok: true })
   t.equal(bars, 0)
+})
+
+await t.test('a download and its conversion keep to the free space', async t => {
+  const stores = new Importing()
+  const { store, engine } = stores.elect()
+  const create = engine!.ingestFiles.create.bind(engine!.ingestFiles)
+  const limits: number[] = []
+  engine!.ingestFiles.create = () => ({ ...create(), convert: (_file, bytesMax) => { limits.push(bytesMax) } })
+  const opened = store!.ingests.open(new Uint8Array(16), { regionId: regionId(1), version: 1 })
+  if (!opened.ok) throw new Error(opened.error.kind)
+  t.equal(opened.value.touch(), undefined)
+  stores.availableBytes = 1_000
+  stores.world.runFor(1_500)
+  t.match(opened.value.touch(), /1000 bytes are free/)
+  opened.value.convert({} as TikvFile, () => {})
+  t.same(limits, [0])
+  opened.value.discard()
+  t.match(opened.value.touch(), /write it again/)
 })

@@ -36,8 +36,7 @@ export class Downloads {
   readonly #waiting: (() => void)[] = []
   #running = 0
   #freeAtMs = -Infinity
-  /** Set by SetDownloadSpeedLimit. 0: unlimited. */
-  bytesPerSecond = 0
+  #bytesPerSecond = 0
 
   constructor(readonly env: Env, readonly calls: StoreCalls, readonly ports: ImportPorts) {}
 
@@ -81,7 +80,8 @@ export class Downloads {
     const upload = opened.value
     try {
       const path = upload.scratchPath ?? refuse('this store keeps its data in memory, and cannot read SST files: give it a data folder')
-      const length = await storage.download(name, path, { signal, bytesMax: fileBytesMax, pace: bytes => this.#pace(bytes, upload) })
+      const pace = (bytes: number): Promise<void> => this.#pace(bytes, upload, signal)
+      const length = await storage.download(name, path, { signal, bytesMax: fileBytesMax, pace })
       if (sst.length > 0n && BigInt(length) !== sst.length) refuse(`it has ${length} bytes, and the backup lists ${sst.length}`)
       const range = await awaited<pb.Range>(done => { upload.convert(file, done) })
       const { bytes } = await awaited<{ readonly bytes: number }>(done => { upload.seal(done) })
@@ -130,16 +130,23 @@ export class Downloads {
     }
   }
 
-  async #pace(bytes: number, upload: Upload): Promise<void> {
-    upload.touch()
-    if (this.bytesPerSecond === 0) return
-    const nowMs = this.env.clock.monotonicMs()
-    this.#freeAtMs = Math.max(this.#freeAtMs, nowMs - 100) + 1_000 * bytes / this.bytesPerSecond
-    // Wait in short steps, so that a raised limit takes effect.
-    for (const untilMs = this.#freeAtMs, rate = this.bytesPerSecond; this.env.clock.monotonicMs() < untilMs;) {
-      await this.calls.pause(Math.min(1_000, Math.ceil(untilMs - this.env.clock.monotonicMs())))
-      upload.touch()
-      if (this.bytesPerSecond !== rate) return void (this.#freeAtMs = -Infinity)
+  /** @param bytesPerSecond  0: unlimited */
+  setSpeedLimit(bytesPerSecond: number): void {
+    if (bytesPerSecond !== this.#bytesPerSecond) this.#freeAtMs = -Infinity
+    this.#bytesPerSecond = bytesPerSecond
+  }
+
+  /** @throws ExternalStorageError */
+  async #pace(bytes: number, upload: Upload, signal: AbortSignal): Promise<void> {
+    const { clock } = this.env
+    const rate = this.#bytesPerSecond
+    if (rate > 0) this.#freeAtMs = Math.max(this.#freeAtMs, clock.monotonicMs() - 100) + 1_000 * bytes / rate
+    // Wait in short steps, so that a new limit or a cancellation takes effect.
+    for (const untilMs = this.#freeAtMs; ;) {
+      const refusal = upload.touch()
+      if (refusal !== undefined) throw new ExternalStorageError('unavailable', refusal)
+      if (clock.monotonicMs() >= untilMs || this.#bytesPerSecond !== rate || signal.aborted) return
+      await this.calls.pause(Math.min(250, Math.ceil(untilMs - clock.monotonicMs())))
     }
   }
 }

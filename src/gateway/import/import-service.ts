@@ -36,7 +36,7 @@ export function addImportService(server: GrpcServer, env: Env, calls: StoreCalls
     MultiIngest: ({ context, ssts }, caller) => service.ingest(context, ssts, caller),
     Download: (request, caller) => downloads.run(request, caller),
     SetDownloadSpeedLimit: ({ speedLimit }) => {
-      downloads.bytesPerSecond = Number(speedLimit)
+      downloads.setSpeedLimit(Number(speedLimit))
       return nothing()
     },
     SwitchMode: nothing, GetMode: nothing, Compact: nothing,

@@ -17,7 +17,7 @@ export interface Upload {
   addBatches(input: WriteBatches, done: Done<WrittenRows>): void
   convert(file: TikvFile, done: Done<TikvRange>): void
   seal(done: Done<{ readonly bytes: number }>): void
-  touch(): void
+  touch(): string | undefined
   discard(): void
 }
 

@@ -2,6 +2,7 @@
 import { copyBytes, toHex } from '../../common/bytes.js'
 import type { Env } from '../../common/env.js'
 import type { ServerError } from '../../common/errors.js'
+import { ExternalStorageError } from '../../common/external-storage.js'
 import { err, ok } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
 import type { ExternalStorages } from '../../gateway/backup/storage.js'
@@ -57,7 +58,10 @@ async function stage(
   const file = { hasValues: files.length > 1, commitTs: range.commitTs, start: copyBytes(range.start), end: copyBytes(range.end) }
   const timeoutMs = Math.min(range.context.timeoutMs || storeLimits.requestTimeoutMs, downloadMsMax)
   const signal = AbortSignal.timeout(Math.ceil(storageTimeShare * timeoutMs))
-  const pace = (): undefined => { upload.touch() }
+  const pace = (): undefined => {
+    const refusal = upload.touch()
+    if (refusal !== undefined) throw new ExternalStorageError('unavailable', refusal)
+  }
   await withStorage(external, target, signal, async storage => {
     for (const [at, { sha256, storedBytes: bytesMax }] of files.entries()) {
       const path = at === 0 ? upload.scratchPath : upload.valuesScratchPath

@@ -30,8 +30,8 @@ export interface FileUpload {
   addBackup(file: BackupFile, done: Done<Uint8Array | undefined>): void
   /** Makes the file durable. One without rows is dropped. */
   seal(done: Done<StagedFile>): void
-  /** Restarts the upload's idle timeout. */
-  touch(): void
+  /** Keeps it from expiring. @returns why a download to its scratch path must stop: it has expired, or the disk is filling up */
+  touch(): string | undefined
   /** Deletes the unfinished file. Idempotent. */
   discard(): void
 }

@@ -19,7 +19,8 @@ interface Open {
 
 /** A ServerIsBusy error whose backoff is too long for the gateway to retry by itself, because the client has to restart the file. */
 const later = (reason: string): ServerError => busy(reason, 3_000)
-const gone = later('the file was idle for too long, or an earlier write to it failed: write it again')
+const goneReason = 'the file was idle for too long, or an earlier write to it failed: write it again'
+const gone = later(goneReason)
 
 /** The files that a store is writing, and the limits on all staged data. */
 export class Uploads {
@@ -44,7 +45,7 @@ export class Uploads {
   open(id: Uint8Array, target: FileTarget, isCommitted = false): Result<FileUpload, ServerError> {
     const refusal = isCommitted ? undefined : this.#countRefusal() ?? this.#spaceRefusal(0)
     if (refusal !== undefined) return err(refusal)
-    const { engine, env, config } = this.#shared
+    const { engine, env } = this.#shared
     const writer = engine.ingestFiles.create()
     const label = encodeLabel(id, target)
     const all = this.#open
@@ -69,7 +70,10 @@ export class Uploads {
     const upload: FileUpload = {
       get isOpen() { return all.has(open) },
       scratchPath: writer.scratchPath, valuesScratchPath: writer.valuesScratchPath,
-      touch: () => { open.touchedAtMs = env.clock.monotonicMs() },
+      touch: () => {
+        open.touchedAtMs = env.clock.monotonicMs()
+        return upload.isOpen ? this.#diskRefusal(0)?.reason : goneReason
+      },
       discard: () => { if (all.delete(open)) writer.discard() },
       add: (records, done) => {
         const full = isCommitted ? undefined : this.#spaceRefusal(records.length)
@@ -88,8 +92,8 @@ export class Uploads {
           this.#pace.take(added, () => { answer(done, written) })
         })
       },
-      convert: (file, done) => { plain(done, finish => { writer.convert(file, config.stagedBytesMax, finish) }) },
-      addBackup: (file, done) => { plain(done, finish => { writer.addBackup(file, rules, config.stagedBytesMax, finish) }) },
+      convert: (file, done) => { plain(done, finish => { writer.convert(file, this.#convertedBytesMax, finish) }) },
+      addBackup: (file, done) => { plain(done, finish => { writer.addBackup(file, rules, this.#convertedBytesMax, finish) }) },
       seal: done => { step<StagedFile>(done, finish => { writer.seal(label, finish) }, file => { this.#keep(open, file, done) }) },
     }
     const open: Open = { upload, bytes: 0, touchedAtMs: env.clock.monotonicMs() }
@@ -126,17 +130,32 @@ export class Uploads {
   }
 
   #spaceRefusal(moreBytes: number): ServerError | undefined {
-    const { config: { stagedBytesMax, reserveDiskBytes }, deps } = this.#shared
+    const { stagedBytesMax } = this.#shared.config
     const total = this.bytes + moreBytes
     if (total > stagedBytesMax) {
       return later(`staged files would hold ${total} bytes, at most ${stagedBytesMax}: ingest some first, or raise import.max-staged-size`)
     }
-    const { capacityBytes, availableBytes } = this.#disk.space
-    const keptBytes = reserveDiskBytes + Math.min(ingestLimits.freeBytesMin, capacityBytes / 10)
-    if (!this.#disk.isFull && (capacityBytes === 0 || availableBytes >= keptBytes + moreBytes)) return undefined
-    const reason = `cannot stage a file: ${availableBytes} bytes are free, and ${Math.ceil(keptBytes)} must stay free; add space`
-    return { kind: 'DiskFull', storeIds: [deps.storeId], reason }
+    return this.#diskRefusal(moreBytes)
   }
+
+  #diskRefusal(moreBytes: number): Extract<ServerError, { kind: 'DiskFull' }> | undefined {
+    if (!this.#disk.isFull && this.#spareBytes >= moreBytes) return undefined
+    const reason = `cannot stage a file: ${this.#disk.space.availableBytes} bytes are free, and ${this.#keptBytes} must stay free; add space`
+    return { kind: 'DiskFull', storeIds: [this.#shared.deps.storeId], reason }
+  }
+
+  get #keptBytes(): number {
+    return Math.ceil(this.#shared.config.reserveDiskBytes + Math.min(ingestLimits.freeBytesMin, this.#disk.space.capacityBytes / 10))
+  }
+
+  /** The free space that staging may use. */
+  get #spareBytes(): number {
+    const { capacityBytes, availableBytes } = this.#disk.space
+    return capacityBytes === 0 ? Infinity : availableBytes - this.#keptBytes
+  }
+
+  /** A small compressed file can hold any amount of rows. */
+  get #convertedBytesMax(): number { return Math.max(0, Math.floor(Math.min(this.#shared.config.stagedBytesMax, this.#spareBytes))) }
 
   #errorOf({ code, message }: StorageError): ServerError {
     if (code === 'noSpace') return { kind: 'DiskFull', storeIds: [this.#shared.deps.storeId], reason: `cannot stage a file: ${message}` }
