@@ -19,6 +19,16 @@ constexpr int kBusyTriesMax = 600;
 constexpr std::chrono::milliseconds kBusyPause{100};
 /** Of one level below 0, in one CompactFiles call. Automatic compactions get their turn between calls. */
 constexpr size_t kInputFilesMax = 4;
+
+/** The size that automatic compactions give the files of a level this large. It grows from the third level in use on. */
+uint64_t FileBytesFor(const rocksdb::Options& options, uint64_t levelBytes) {
+  uint64_t fileBytes = options.target_file_size_base;
+  const auto growth = static_cast<uint64_t>(options.max_bytes_for_level_multiplier);
+  for (uint64_t bytes = options.max_bytes_for_level_base * growth; bytes < levelBytes; bytes *= growth) {
+    fileBytes *= static_cast<uint64_t>(options.target_file_size_multiplier);
+  }
+  return fileBytes;
+}
 }
 
 /** A range moves down level by level, and within a level in key order. */
@@ -135,7 +145,7 @@ rocksdb::Status Compactor::CompactNextFiles(rocksdb::ColumnFamilyHandle* family,
   while (output < bottom && tree.levels[output].files.empty()) output++;
   rocksdb::CompactionOptions options;
   options.compression = rocksdb::kDisableCompressionOption;  // as the family's options say for the level
-  options.output_file_size_limit = familyOptions.target_file_size_base;
+  options.output_file_size_limit = FileBytesFor(familyOptions, tree.levels[output].size);
   rocksdb::Status status;
   rocksdb::CompactionJobInfo job;
   // A compaction lowers the priority of its thread for good. This one keeps its own, because its flushes hold up writers.
