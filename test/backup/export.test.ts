@@ -308,7 +308,7 @@ await t.test('karst backup', async t => {
 
   await t.test('a value that is ingested below the base makes it unusable', async t => {
     const replaced = new DirectoryStorage(join(root, 'replaced'))
-    const [commitTs, key] = [await client.pd.tso(1), KeyCodec.keyspace(0).toStored(bytes('key6'))]
+    const [commitTs, key] = [await client.pd.tso(1), bytes('x\0\0\0key6')]
     await create(replaced)
     const rows = PackedRows.of([{ key, value: bytes('ingested') }])
     await onCluster(source, link => link.call('KvIngest', 'idempotentWrite', encodeBytes(key), context => ({ context, commitTs, rows, deletes: [] })))

@@ -1,5 +1,5 @@
 import { randomBytes } from 'node:crypto'
-import { copyFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { copyFileSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import t from 'tap'
@@ -299,11 +299,10 @@ await t.test('a damaged or oversized file is refused, or gives the same rows', a
 })
 
 await t.test('a cancelled download does not wait for the speed limit', async () => {
-  const open = (): number => cluster.stores[0]!.store!.metrics()['ingest_staged_files']!
+  const open = (): number => readdirSync(folder, { recursive: true }).filter(path => String(path).endsWith('.download')).length
   const [own, context] = [new Importer(true, 't'), await v1.context('l')]
   await own.sst.call('SetDownloadSpeedLimit', { speedLimit: 1n })
   const streams = Array.from({ length: 8 }, () => own.sst.stream('Download').on('error', () => {}))
-  const before = open()
   for (const stream of streams) {
     const sst = { uuid: randomBytes(16), cfName: 'write', regionId: context.regionId, regionEpoch: context.regionEpoch }
     stream.end(codecOf<pb.DownloadRequest>('import_sstpb.DownloadRequest')
@@ -311,5 +310,5 @@ await t.test('a cancelled download does not wait for the speed limit', async () 
   }
   await waitFor('the downloads', patienceMs, () => open() >= 8 || undefined)
   for (const stream of streams) stream.cancel()
-  await waitFor('their end', patienceMs, () => open() <= before || undefined)
+  await waitFor('their end', patienceMs, () => open() === 0 || undefined)
 })

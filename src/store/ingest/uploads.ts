@@ -140,7 +140,8 @@ export class Uploads {
 
   #diskRefusal(moreBytes: number): Extract<ServerError, { kind: 'DiskFull' }> | undefined {
     if (!this.#disk.isFull && this.#spareBytes >= moreBytes) return undefined
-    const reason = `cannot stage a file: ${this.#disk.space.availableBytes} bytes are free, and ${this.#keptBytes} must stay free; add space`
+    const { availableBytes } = this.#disk.space
+    const reason = `cannot stage a file: ${availableBytes} bytes are free, and ${this.#keptBytes} must stay free; add space`
     return { kind: 'DiskFull', storeIds: [this.#shared.deps.storeId], reason }
   }
 
