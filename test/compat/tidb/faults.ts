@@ -1,6 +1,7 @@
 /** Node failures under a running workload. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { NodeProcess, ProcessCluster } from '../../../src/verify/process-cluster.js'
+import { patienceMs, waitFor } from '../../../src/verify/waiting.js'
 
 const downMs = 5_000
 
@@ -44,4 +45,29 @@ export async function withKills<T>(
 export async function pdLeader(cluster: ProcessCluster): Promise<NodeProcess | undefined> {
   const { name } = await (await fetch(`http://${cluster.pd.address}/pd/api/v1/leader`)).json() as { name?: string }
   return cluster.members.find(({ index }) => name === `pd-${index}`)
+}
+
+/** One figure of each store. */
+export async function metricOf({ stores }: ProcessCluster, name: string): Promise<number[]> {
+  return await Promise.all(stores.map(async ({ statusAddress }) => {
+    const page = await (await fetch(`http://${statusAddress}/metrics`)).text()
+    return Number(new RegExp(`^karst_${name}\\S* (\\S+)$`, 'm').exec(page)?.[1] ?? Number.NaN)
+  }))
+}
+
+/** Starts `work`, and runs `fault` as soon as the first store stages a file for it. */
+export async function whileStaging<T>(cluster: ProcessCluster, work: () => Promise<T>, fault: () => Promise<unknown>): Promise<T> {
+  const staged = async (): Promise<number> => (await metricOf(cluster, 'ingest_staged_files'))[0]!
+  const before = await waitFor('the store', patienceMs, () => staged().catch(() => undefined))
+  let [fewest, isOver] = [before, false]
+  const [result] = await Promise.all([work().finally(() => { isOver = true }), (async () => {
+    await waitFor('a staged file', 10 * patienceMs, async () => {
+      const now = await staged()
+      fewest = Math.min(fewest, now)
+      return isOver || now > fewest || undefined
+    }, 100)
+    if (isOver) throw new Error('the work ended before the fault')
+    await fault()
+  })()])
+  return result
 }
