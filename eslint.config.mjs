@@ -47,8 +47,8 @@ export default tseslint.config(
     linterOptions: { reportUnusedDisableDirectives: 'off' },
   },
   {
-    // tap waits for its own subtests; a top-level t.test(...) needs no await.
+    // Tests need no types, so they get the rules that work without them.
     files: ['test/**/*.ts'],
-    rules: { '@typescript-eslint/no-floating-promises': 'off' },
+    extends: [tseslint.configs.disableTypeChecked],
   },
 )
