@@ -90,9 +90,8 @@ function notesOf(results: Results): readonly string[] {
   })
   if (rows.length > 0) notes.push('The columns from "store µs" on are per operation. Messages and frames are Raft\'s, and syncs the Raft log\'s.')
   if (rows.length > 0 || growth !== undefined) {
-    const parts = [...rows.map(({ row }) => row), ...growth === undefined ? [] : [{ name: 'add-node', capFactor: growthCapFactor }]]
-    notes.push(cap === undefined ? 'The stores ran without caps.' : `Each store's share of a core, for all its threads (${cap.method}): ${
-      parts.map(({ name, capFactor }) => `${Number((capFactor * cap.share).toFixed(3))} for ${name}`).join(', ')}.`)
+    notes.push(cap === undefined ? 'The stores ran without caps.' : `Each store had ${cap.share} of a core for all its threads (${cap.method})${
+      growth === undefined ? '' : `, and ${Number((growthCapFactor * cap.share).toFixed(3))} for add-node`}.`)
     notes.push(failed === 0 ? 'No operation failed.' : `${failed} operations FAILED, the first with: ${firstError ?? ''}`)
   }
   if (growth !== undefined) {

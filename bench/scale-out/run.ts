@@ -65,8 +65,7 @@ class ScaleOut {
     this.#options = options
     this.#context = context
     const share = shareOf(options)
-    const leastFactor = Math.min(...rows.map(row => row.capFactor))
-    const caps = this.#caps = share === undefined || options.capWith === 'none' ? undefined : openCpuCaps(share * leastFactor, options.capWith)
+    const caps = this.#caps = share === undefined || options.capWith === 'none' ? undefined : openCpuCaps(share, options.capWith)
     this.results = { cap: caps && { share: share!, method: caps.method }, rows: [], failed: 0 }
   }
 
@@ -104,8 +103,7 @@ class ScaleOut {
     return work()
   }
 
-  #cap(pids: readonly number[], factor: number): void { this.#caps?.set(pids, factor * this.results.cap!.share) }
-  #shareFor(row: Row): number | undefined { return this.results.cap && row.capFactor * this.results.cap.share }
+  #cap(pids: readonly number[], factor = 1): void { this.#caps?.set(pids, factor * this.results.cap!.share) }
   #pin(pids: readonly number[], first = 0): void { if (this.#caps !== undefined) pinToCores(pids, first) }
   #sleep(seconds: number): Promise<void> { return sleep(1_000 * seconds, undefined, { signal: this.#context.signal }) }
 
@@ -136,12 +134,12 @@ class ScaleOut {
     const hasRecords = job.row === 'get' && this.results.rows.length > 0
     this.#caps?.set(cluster.storePids, undefined)
     if (!hasRecords) await cluster.clients.fill(job)
-    this.#cap(cluster.storePids, hasRecords ? row.capFactor : coldCapFactor)
+    this.#cap(cluster.storePids, hasRecords ? 1 : coldCapFactor)
     // With the larger caps the machine can be the limit, so that no store is busy enough for PD to continue.
-    const timer = setTimeout(() => { this.#cap(cluster.storePids, row.capFactor) }, 1_000 * coldSecondsMax)
+    const timer = setTimeout(() => { this.#cap(cluster.storePids) }, 1_000 * coldSecondsMax)
     const seconds = await spreadLoad(cluster, job, signal).finally(() => { clearTimeout(timer) })
     if (!hasRecords) await awaitRest(cluster, 2, rest.secondsMax, signal)
-    this.#cap(cluster.storePids, row.capFactor)
+    this.#cap(cluster.storePids)
     return seconds
   }
 
@@ -154,7 +152,7 @@ class ScaleOut {
     this.#caps?.set(cluster.storePids, undefined)
     const seconds = this.#context.isGiven('warmUp') ? this.#options.warmUp : row.warmUpSeconds
     await this.#sleep(seconds * cluster.stores.length / (3 * storesPerNode.large))
-    this.#cap(cluster.storePids, row.capFactor)
+    this.#cap(cluster.storePids)
     await this.#schedule(cluster, 'resume')
   }
 
@@ -179,7 +177,7 @@ class ScaleOut {
     }))
     await this.#step(`${row.about}: measuring`, async () => {
       for (let round = 0; round < rounds; round++) {
-        const windows = await both(cluster => measure(cluster, seconds, this.#shareFor(row), signal))
+        const windows = await both(cluster => measure(cluster, seconds, this.results.cap?.share, signal))
         for (const [at, window] of windows.entries()) sizes[at]!.windows.push(window)
       }
     })

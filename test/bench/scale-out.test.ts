@@ -26,5 +26,5 @@ void t.test('the notes state each cap, and failed operations', async t => {
     cap: { share: 0.1, method: 'signals' }, rows: [gets(size(3, [100]), size(12, [350]))], failed: 2, firstError: 'TimeoutError',
     growth: { stores: [3, 4], before: 300, lowest: 250, after: 400, seconds: 30, rates: [] },
   })
-  t.match(notes.join('\n'), /\(signals\): 0\.06 for get, 0\.35 for add-node\.\n2 operations FAILED, the first with: TimeoutError/)
+  t.match(notes.join('\n'), /0\.1 of a core .*\(signals\), and 0\.35 for add-node\.\n2 operations FAILED, the first with: TimeoutError/)
 })
