@@ -47,8 +47,8 @@ export default tseslint.config(
     linterOptions: { reportUnusedDisableDirectives: 'off' },
   },
   {
-    // Tests need no types, so they get the rules that work without them.
+    // tap waits for its own subtests; a top-level t.test(...) needs no await.
     files: ['test/**/*.ts'],
-    extends: [tseslint.configs.disableTypeChecked],
+    rules: { '@typescript-eslint/no-floating-promises': 'off' },
   },
 )
