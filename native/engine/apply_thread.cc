@@ -62,15 +62,19 @@ Failure EngineSession::TryWrite(const uint8_t* data, size_t size, bool* done) {
   return {};
 }
 
-Failure EngineSession::Submit(const uint8_t* data, size_t size, uint64_t* ordinal) {
+Failure EngineSession::Submit(const rocksdb::Slice& lead, const uint8_t* data, size_t size, uint64_t* ordinal) {
   *ordinal = 0;
   bool done = false;
-  if (Failure failure = TryWrite(data, size, &done); !failure.ok() || done) return failure;
+  if (lead.empty()) {
+    if (Failure failure = TryWrite(data, size, &done); !failure.ok() || done) return failure;
+  }
   StartThreads();
   Item item;
+  item.lead = lead;
   item.batch.assign(data, data + size);
   {
     const std::lock_guard<std::mutex> lock(mutex_);
+    if (!failure_.ok()) return failure_;
     queue_.push_back(std::move(item));
     pendingApplies_++;
     *ordinal = ++submitted_;
@@ -110,8 +114,8 @@ void EngineSession::ApplyLoop() {
     const bool broken = !failure_.ok();
     lock.unlock();
     if (!broken) {
-      rocksdb::Status status = engine_->Write(item.batch.data(), item.batch.size(), true);
-      while (status.IsNoSpace() && WaitForRoom()) status = engine_->Write(item.batch.data(), item.batch.size(), true);
+      rocksdb::Status status = engine_->Write(item.lead, item.batch.data(), item.batch.size(), true);
+      while (status.IsNoSpace() && WaitForRoom()) status = engine_->Write(item.lead, item.batch.data(), item.batch.size(), true);
       if (!status.ok()) Fail(status);
     }
     lock.lock();

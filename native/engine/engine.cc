@@ -248,15 +248,20 @@ rocksdb::Status Engine::Ingest(const std::vector<rocksdb::IngestExternalFileArg>
   return status;
 }
 
-rocksdb::Status Engine::Write(const uint8_t* data, size_t size, bool mayStall) {
+rocksdb::Status Engine::Write(const rocksdb::Slice& lead, const uint8_t* data, size_t size, bool mayStall) {
   // An ingest holds all writers while it syncs the manifest, whatever `no_slowdown` says.
   if (!mayStall && ingests_ > 0) return rocksdb::Status::Incomplete();
-  rocksdb::WriteBatch batch(size + size / 8 + 64);
+  rocksdb::WriteBatch batch(lead.size() + size + (lead.size() + size) / 8 + 64);
   uint32_t tombstones = 0;
   RowCache::Writing rows(*rows_);
   NewestVersions::Writing newestVersions(*newestVersions_);
   LiveLocks::Writing locks(locks_);
-  rocksdb::Status status = ParseBatch(*this, data, size, &batch, &rows, &newestVersions, &locks, &tombstones);
+  const auto parse = [&](const uint8_t* records, size_t bytes) {
+    return ParseBatch(*this, records, bytes, &batch, &rows, &newestVersions, &locks, &tombstones);
+  };
+  rocksdb::Status status;
+  if (!lead.empty()) status = parse(reinterpret_cast<const uint8_t*>(lead.data()), lead.size());
+  if (status.ok()) status = parse(data, size);
   if (!status.ok()) return status;
   rocksdb::WriteOptions options;
   options.disableWAL = true;

@@ -95,7 +95,9 @@ class Engine {
   const std::vector<rocksdb::ColumnFamilyHandle*>& families() const { return families_; }
 
   /** Packed batch (LAYOUT.md) to the memtables, no WAL, atomic. @param mayStall false: Incomplete instead of waiting */
-  rocksdb::Status Write(const uint8_t* data, size_t size, bool mayStall);
+  rocksdb::Status Write(const uint8_t* data, size_t size, bool mayStall) { return Write({}, data, size, mayStall); }
+  /** The same for a batch that begins with the records of `lead`. The rest must only put rows of the raft family. */
+  rocksdb::Status Write(const rocksdb::Slice& lead, const uint8_t* data, size_t size, bool mayStall);
 
   /** Starts a flush of all families without waiting for it. TryAgain while writes are stopped. */
   rocksdb::Status StartFlush();
@@ -210,7 +212,7 @@ class EngineSession {
   /** Applies a small batch now; `*done` stays false when something is queued before it or the engine would make us wait. */
   Failure TryWrite(const uint8_t* data, size_t size, bool* done);
   /** @returns 0 when it was applied inside the call, else its ordinal among the queued ones (1, 2, …). */
-  Failure Submit(const uint8_t* data, size_t size, uint64_t* ordinal);
+  Failure Submit(const rocksdb::Slice& lead, const uint8_t* data, size_t size, uint64_t* ordinal);
   /** Everything written or submitted before is covered. @returns the ordinal of the flush (1, 2, …) */
   uint64_t Flush();
   /** Joins threads (queued batches are applied first), drops iterators and snapshots, detaches. Idempotent. */
@@ -227,6 +229,8 @@ class EngineSession {
 
  private:
   struct Item {
+    /** Borrowed from JavaScript, which keeps it until the item is applied or the session is closed. */
+    rocksdb::Slice lead;
     std::vector<uint8_t> batch;
     bool isFlush = false;
   };

@@ -127,15 +127,17 @@ napi_value EngineTryWrite(napi_env env, napi_callback_info info) {
   return Int(env, done ? 1 : 0);
 }
 
-/** engineSubmit(handle, bytes): 0 when applied inside the call, else the ordinal among the queued. Copies. Never waits. */
+/** engineSubmit(handle, bytes, lead?): 0 when applied inside the call, else the ordinal among the queued. Copies `bytes`. Never waits. */
 napi_value EngineSubmit(napi_env env, napi_callback_info info) {
-  Args<2> args(env, info);
+  Args<3> args(env, info);
   EngineSession* session = nullptr;
   if (Failure failure = SessionOf(env, args.Int(0), &session); !failure.ok()) return Throw(env, failure);
   const OnLoop timer(session);
   const Span batch = args.Bytes(1);
   uint64_t ordinal = 0;
-  if (Failure failure = session->Submit(batch.data, batch.size, &ordinal); !failure.ok()) return Throw(env, failure);
+  const Span lead = args.Bytes(2);
+  const Failure failure = session->Submit({reinterpret_cast<const char*>(lead.data), lead.size}, batch.data, batch.size, &ordinal);
+  if (!failure.ok()) return Throw(env, failure);
   return Number(env, static_cast<double>(ordinal));
 }
 

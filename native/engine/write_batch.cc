@@ -106,7 +106,6 @@ rocksdb::Status ParseBatch(const Engine& engine, const uint8_t* data, size_t siz
   rocksdb::Slice first[kFamilies];
   rocksdb::Slice last[kFamilies];
   bool hasPut[kFamilies] = {};
-  *tombstones = 0;
   const std::vector<bool> isLockSkipped = ShortLivedLocks(engine, data, size);
   size_t lockRecords = 0;
   size_t at = 0;

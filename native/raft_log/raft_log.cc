@@ -28,18 +28,21 @@ void RaftLog::Close() {
   lockFd_ = -1;
 }
 
-Failure RaftLog::Append(const uint8_t* records, uint64_t bytes, bool sync, uint64_t* sequence) {
+Failure RaftLog::Append(const uint8_t* records, uint64_t bytes, bool sync, uint64_t* sequence, const Gap& gap) {
   if (!open_) return Failure::Of(Code::closed, "raft log is closed");
   uint32_t count = 0;
+  bool gapFits = gap.size == 0;
   for (uint64_t at = 0; at < bytes; count++) {
     const Record record{records + at};
     if (!record.Fits(bytes - at)) return Failure::Of(Code::invalid, "raft log batch is malformed");
     if (!record.Plausible()) return Failure::Of(Code::invalid, "raft log batch has a number above 2^53");
+    if (gap.at == at + kRecordHeaderBytes && record.kind() == kEntry && gap.size == record.payloadBytes()) gapFits = true;
     at += record.bytes();
   }
+  if (!gapFits) return Failure::Of(Code::invalid, "raft log batch has a gap that is not the payload of an entry");
   if (bytes > kBodyBytesMax) return Failure::Of(Code::invalid, "raft log batch is larger than a segment can be");
   if (writer_.IsExhausted()) return Failure::Of(Code::invalid, "raft log has no sequence or segment numbers left");
-  Position position = writer_.Append(records, bytes, count, 0, sync, sequence);
+  Position position = writer_.Append(records, bytes, count, 0, sync, sequence, gap);
   index_.Reached(position.segment);
   for (uint64_t at = 0; at < bytes;) {
     const Record record{records + at};

@@ -34,7 +34,7 @@ class RaftLog {
   Failure Open();
 
   /** Packed records (LAYOUT.md). Durable in the order of calls. @returns the group's sequence */
-  Failure Append(const uint8_t* records, uint64_t bytes, bool sync, uint64_t* sequence);
+  Failure Append(const uint8_t* records, uint64_t bytes, bool sync, uint64_t* sequence, const Gap& gap = {});
   /** [low, high), at least one, then while the payloads fit into bytesMax: the records as they are on disk, checked. */
   Failure Read(uint64_t region, uint64_t low, uint64_t high, uint64_t bytesMax, std::string* records);
   /** Everything about all regions, packed (LAYOUT.md "Log dump"). */

@@ -79,9 +79,9 @@ napi_value LogClose(napi_env env, napi_callback_info info) {
   return nullptr;
 }
 
-/** logAppend(handle, bytes, length, sync): sequence of the group. Copies. Never waits for the disk. */
+/** logAppend(handle, bytes, length, sync, gap?, gapAt?): sequence of the group. Copies. Never waits for the disk. */
 napi_value LogAppend(napi_env env, napi_callback_info info) {
-  const Args<4> args(env, info);
+  const Args<6> args(env, info);
   LogSession* session = nullptr;
   if (Failure failure = LogOf(env, args.Int(0), &session); !failure.ok()) return Throw(env, failure);
   const Span bytes = args.Bytes(1);
@@ -89,7 +89,8 @@ napi_value LogAppend(napi_env env, napi_callback_info info) {
   const bool sync = args.Int(3) != 0;
   if (length < 0 || static_cast<size_t>(length) > bytes.size) return Throw(env, Failure::Of(Code::invalid, "length is out of range"));
   uint64_t sequence = 0;
-  Failure failure = session->log()->Append(bytes.data, static_cast<size_t>(length), sync, &sequence);
+  const Span gap = args.Bytes(4);
+  Failure failure = session->log()->Append(bytes.data, static_cast<size_t>(length), sync, &sequence, {args.U64(5), gap.data, gap.size});
   if (!failure.ok()) return Throw(env, failure);
   session->Appended(sequence, sync);
   session->log()->Collect();

@@ -27,6 +27,13 @@ constexpr uint64_t kBodyBytesMax = kSegmentBytesMax - kGroupHeaderBytes;
 enum RecordKind : uint8_t { kEntry = 1, kHardState = 2, kState = 3, kCompact = 4, kReset = 5, kRemove = 6 };
 enum GroupFlag : uint32_t { kOpenMark = 1, kIdleMark = 2, kCloseMark = 4, kRewrite = 8 };
 
+/** An entry's payload that is missing from packed records: `size` bytes that belong at offset `at`. */
+struct Gap {
+  uint64_t at = 0;
+  const uint8_t* data = nullptr;
+  uint64_t size = 0;
+};
+
 /** A place in the log. Segments are numbered from 1 and never reused; a segment's number is its epoch. */
 struct Position {
   uint32_t segment = 0;

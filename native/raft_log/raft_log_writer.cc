@@ -144,11 +144,12 @@ void LogWriter::Start(Position end, uint64_t sequence, uint32_t incarnation, con
   preparer_ = std::thread([this] { PrepareLoop(); });
 }
 
-Position LogWriter::Append(const uint8_t* records, uint64_t bytes, uint32_t count, uint32_t flags, bool sync, uint64_t* sequence) {
+Position LogWriter::Append(const uint8_t* records, uint64_t bytes, uint32_t count, uint32_t flags, bool sync, uint64_t* sequence,
+                           const Gap& gap) {
   Position at;
   {
     const std::lock_guard<std::mutex> lock(mutex_);
-    at = Queue(records, bytes, count, flags, sync);
+    at = Queue(records, bytes, count, flags, sync, gap);
     *sequence = sequence_;
   }
   wake_.notify_one();
@@ -156,7 +157,7 @@ Position LogWriter::Append(const uint8_t* records, uint64_t bytes, uint32_t coun
 }
 
 /** Under mutex_ (or before the threads). */
-Position LogWriter::Queue(const uint8_t* records, uint64_t bytes, uint32_t count, uint32_t flags, bool sync) {
+Position LogWriter::Queue(const uint8_t* records, uint64_t bytes, uint32_t count, uint32_t flags, bool sync, const Gap& gap) {
   const uint64_t total = kGroupHeaderBytes + bytes;
   if (next_.offset > 0 && next_.offset + total > options_.segmentBytes) {
     next_ = {next_.segment + 1, 0};
@@ -177,7 +178,14 @@ Position LogWriter::Queue(const uint8_t* records, uint64_t bytes, uint32_t count
   const size_t start = out.size();
   out.resize(start + total);
   uint8_t* body = out.data() + start + kGroupHeaderBytes;
-  if (bytes > 0) std::memcpy(body, records, bytes);
+  if (gap.size > 0) {
+    const uint64_t after = gap.at + gap.size;
+    std::memcpy(body, records, gap.at);
+    std::memcpy(body + gap.at, gap.data, gap.size);
+    std::memcpy(body + after, records + after, bytes - after);
+  } else if (bytes > 0) {
+    std::memcpy(body, records, bytes);
+  }
   for (uint64_t at = 0; at < bytes; at += Record{body + at}.bytes()) Record::Close(body + at, seal_);
   GroupHeader header;
   header.epoch = next_.segment;

@@ -73,7 +73,7 @@ class LogWriter {
   // JS thread.
   /** Seals `records` (crc and epoch), puts a group header before them, gives it a place and queues it. @returns where
    *  the first record is and the group's sequence. Copies. */
-  Position Append(const uint8_t* records, uint64_t bytes, uint32_t count, uint32_t flags, bool sync, uint64_t* sequence);
+  Position Append(const uint8_t* records, uint64_t bytes, uint32_t count, uint32_t flags, bool sync, uint64_t* sequence, const Gap& gap);
   /** A record that may still be on its way to the file. */
   Failure Read(Position position, uint8_t* to, uint64_t bytes);
   /** Oldest first, and only segments nothing needs any more. */
@@ -93,7 +93,7 @@ class LogWriter {
     Position start;
     std::vector<uint8_t> bytes;
   };
-  Position Queue(const uint8_t* records, uint64_t bytes, uint32_t count, uint32_t flags, bool sync);
+  Position Queue(const uint8_t* records, uint64_t bytes, uint32_t count, uint32_t flags, bool sync, const Gap& gap = {});
   void WriteLoop();
   void WriteChunks(std::vector<Chunk>& chunks, bool sync);
   void OpenSegment(uint32_t segment);

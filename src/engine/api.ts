@@ -274,8 +274,10 @@ export interface Engine extends EngineReader {
   /**
    * Copies a batch and applies it in call order: a small one inline, a large one on the apply thread. `onDone` runs in a later turn, in
    * call order.
+   * @param lead  records that precede `batch` in the same atomic write. They are not copied, and must never change. With them, `batch` may
+   *              only put rows of Cf.Raft.
    */
-  submit(batch: Uint8Array, onDone: () => void): void
+  submit(batch: Uint8Array, onDone: () => void, lead?: Uint8Array): void
   snapshot(): EngineSnapshot
   /** Starts staging rows for [start, end); an empty end is unbounded. */
   stage(start: Uint8Array, end: Uint8Array): StagedRows

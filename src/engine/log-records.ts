@@ -1,5 +1,5 @@
 import { assert } from '../common/assert.js'
-import { copyBytes } from '../common/bytes.js'
+import { copyBytes, emptyBytes } from '../common/bytes.js'
 import { unboxed } from '../common/ids.js'
 import type { LogIndex, RegionId, Term } from '../common/ids.js'
 import type { Entry, EntryType, HardState } from '../raft/types.js'
@@ -26,17 +26,23 @@ const Kind = { Entry: 1, HardState: 2, State: 3, Compact: 4, Reset: 5, Remove: 6
 
 const scratchBytesMin = 64 << 10
 const scratchBytesKept = 4 << 20
+/** Writing to freshly allocated memory takes milliseconds for each MiB, so a payload of this size is not copied here. */
+const gapBytesMin = 1 << 20
 
 /** Packs the operations of a batch into one reused buffer. */
 export class RecordWriter {
   bytes = new Uint8Array(scratchBytesMin)
   length = 0
+  /** The batch's first large entry payload, if any. `bytes` has a gap for it at `gapAt`, which the addon fills in its own copy. */
+  gap = emptyBytes
+  gapAt = 0
   #view = new DataView(this.bytes.buffer)
 
   /** Encodes the operations into `bytes`, which is valid until the next call. @param bytesMax  the batch's exact size */
   encode(ops: readonly LogOp[], bytesMax: number): void {
     if (bytesMax > this.bytes.length || this.bytes.length > scratchBytesKept) this.#resize(bytesMax)
     this.length = 0
+    this.gap = emptyBytes
     for (const op of ops) {
       switch (op.kind) {
         case 'entries':
@@ -71,7 +77,9 @@ export class RecordWriter {
     if (payload === undefined) return
     // Zero the last word for padding first. The payload then overwrites the part that is not padding.
     if (length > 0) this.#u64(this.length - align, 0)
-    this.bytes.set(payload, at)
+    if (length < gapBytesMin || kind !== Kind.Entry || this.gap.length > 0) return this.bytes.set(payload, at)
+    this.gap = payload
+    this.gapAt = at
   }
 
   /** @returns the offset of the payload */

@@ -1,4 +1,4 @@
-import { copyBytes, emptyBytes } from '../common/bytes.js'
+import { concatBytes, copyBytes, emptyBytes } from '../common/bytes.js'
 import type { Ts } from '../common/ids.js'
 import { tsZero } from '../common/ts-codec.js'
 import { StorageError } from '../common/errors.js'
@@ -156,8 +156,9 @@ export class MemEngine implements Engine {
 
   get #inlineBytesMax(): number { return this.#options.inlineBytesMax ?? 64 << 10 }
 
-  submit(batch: Uint8Array, onDone: () => void): void {
+  submit(records: Uint8Array, onDone: () => void, lead?: Uint8Array): void {
     this.#assertOpen()
+    const batch = lead === undefined ? records : concatBytes(lead, records)
     const inline = this.#unapplied === 0 && batch.length <= this.#inlineBytesMax
     if (inline) this.#apply(batch)
     else this.#unapplied++

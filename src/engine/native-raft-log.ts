@@ -109,7 +109,9 @@ export class NativeRaftLog implements RaftLog {
     this.#index.apply(ops)
     this.#writer.encode(ops, batch.bytes)
     try {
-      const sequence = addon.logAppend(this.#handle, this.#writer.bytes, this.#writer.length, sync ? 1 : 0)
+      const { bytes, length, gap, gapAt } = this.#writer
+      const sequence = gap.length === 0 ? addon.logAppend(this.#handle, bytes, length, sync ? 1 : 0)
+        : addon.logAppend(this.#handle, bytes, length, sync ? 1 : 0, gap, gapAt)
       this.#waiting.push({ sequence, onDurable })
       this.#appendedBytes += batch.bytes
     } catch (error) {

@@ -25,7 +25,7 @@ export interface Addon {
   engineClose(engine: number): void
   engineWrite(engine: number, batch: Uint8Array): void
   engineTryWrite(engine: number, batch: Uint8Array): number
-  engineSubmit(engine: number, batch: Uint8Array): number
+  engineSubmit(engine: number, batch: Uint8Array, lead?: Uint8Array): number
   engineStage(engine: number, kind: number, id: number, first: Uint8Array, second: Uint8Array): void
   engineFlush(engine: number): number
   engineGet(engine: number, snapshot: number, cf: number, keyBytes: number, tier: number, tailBytes: number): number
@@ -75,7 +75,7 @@ export interface Addon {
 
   logOpen(dir: string, segmentBytes: number, idleMarkMs: number, onDurable: (sequence: number) => void): number
   logClose(log: number): void
-  logAppend(log: number, records: Uint8Array, length: number, sync: number): number
+  logAppend(log: number, records: Uint8Array, length: number, sync: number, gap?: Uint8Array, gapAt?: number): number
   logRead(log: number, region: number, low: number, high: number, bytesMax: number): Uint8Array
   logDump(log: number): Uint8Array
   logOldest(log: number, limit: number): number[]

@@ -33,6 +33,8 @@ interface Waiting {
   /** The operation is complete when the addon's counter reaches this. 0: already complete. */
   readonly ordinal: number
   readonly onDone: () => void
+  /** Keeps alive the records that the apply thread reads in place. */
+  readonly lead?: Uint8Array | undefined
 }
 
 /**
@@ -138,15 +140,15 @@ export class RocksEngine implements Engine {
     }
   }
 
-  submit(batch: Uint8Array, onDone: () => void): void {
+  submit(batch: Uint8Array, onDone: () => void, lead?: Uint8Array): void {
     this.#assertOpen()
     let ordinal: number
     try {
-      ordinal = addon.engineSubmit(this.#handle, batch)
+      ordinal = addon.engineSubmit(this.#handle, batch, lead)
     } catch (error) {
       throw storageError(error)
     }
-    this.#submits.push({ ordinal, onDone })
+    this.#submits.push({ ordinal, onDone, lead })
     if (ordinal === 0) this.#scheduleDrain()
     else this.#queued = ordinal
   }
@@ -330,8 +332,8 @@ export class RocksEngine implements Engine {
   }
 
   #fail(error: StorageError): void {
+    // The submits stay listed, because the apply thread may still read their records. None of their callbacks runs.
     this.#failed = true
-    this.#submits = []
     this.#flushes = []
     if (this.#onError === undefined) throw error
     this.#onError(error)

@@ -168,11 +168,11 @@ export class SimDisk {
             if (isDone) fills()
             return isDone
           }
-          case 'submit': return (batch: Uint8Array, onDone: () => void): void => {
+          case 'submit': return (batch: Uint8Array, onDone: () => void, lead?: Uint8Array): void => {
             target.submit(batch, () => {
               fills()
               onDone()
-            })
+            }, lead)
           }
           default: return value.bind(target) as unknown
         }

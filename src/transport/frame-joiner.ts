@@ -23,7 +23,7 @@ export interface JoinerParts {
 const frameKindAt = 3
 /** The initial buffer for an incomplete frame, whatever size its header claims: one message. */
 const capacityBytesMin: number = transportLimits.pieceBytesMax
-/** The buffer then grows to this multiple of the bytes received, so a value of a few messages is copied only once. */
+/** The buffer then grows to at most this multiple of the bytes received. */
 const capacityPerByte = 4
 
 /**
@@ -120,8 +120,11 @@ export class FrameJoiner {
   }
 
   #grow(length: number): void {
-    const enough = this.#isCounted ? Math.max(capacityBytesMin, capacityPerByte * length) : this.#dueBytes
-    const buffer = new Uint8Array(Math.min(enough, this.#dueBytes))
+    // Dividing the frame's size makes the last step the largest, so growth copies about a third of a frame.
+    const allowed = this.#isCounted ? Math.max(capacityBytesMin, capacityPerByte * length) : Infinity
+    let capacity = this.#dueBytes
+    while (capacity > allowed) capacity = Math.ceil(capacity / capacityPerByte)
+    const buffer = new Uint8Array(capacity)
     buffer.set(this.#buffer.subarray(0, this.#length))
     if (this.#isCounted) this.#all.change(buffer.length - this.#buffer.length)
     this.#buffer = buffer

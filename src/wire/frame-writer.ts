@@ -92,9 +92,26 @@ export class FrameWriter {
       this.#at = start
       return { kind: 'LimitExceeded', limit: 'frameBytesMax', actual: frameBytes, max: this.frameBytesMax }
     }
+    this.#sealHeader(frameBytes)
+    return undefined
+  }
+
+  /**
+   * Finishes a frame whose body ends with `tail`, without copying that. The caller has checked the frame's size.
+   * @returns the consecutive parts of the frame; the first is borrowed like `view`
+   */
+  endRawFrameWith(tail: Uint8Array): readonly Uint8Array[] {
+    const bytes = this.#at - this.#frame + tail.length
+    const padding = new Uint8Array(-bytes & 7)
+    assert(bytes + padding.length <= this.frameBytesMax, 'a frame with a tail is within the limit')
+    this.#sealHeader(bytes + padding.length)
+    return [this.view(this.#frame), tail, padding].filter(part => part.length > 0)
+  }
+
+  #sealHeader(frameBytes: number): void {
+    const start = this.#frame
     this.#view.setUint32(start + 16, frameBytes - frameHeaderBytes, true)
     this.#view.setUint32(start + 20, crc32c(this.#bytes, start, start + 20), true)
-    return undefined
   }
 
   /** Discards the frame under construction. */

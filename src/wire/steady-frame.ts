@@ -2,6 +2,7 @@
  * The frame for the two messages of steady replication: an append within the leader's term, and its acknowledgement. Both peers already
  * know each other, so it omits the region's epoch and keys (docs/wire-protocol.md, "Steady frames"). It has no FlatBuffers body.
  */
+import { assert } from '../common/assert.js'
 import { emptyBytes } from '../common/bytes.js'
 import { unboxed } from '../common/ids.js'
 import type { LogIndex, PeerId, RegionId, StoreId, Term } from '../common/ids.js'
@@ -35,28 +36,49 @@ const noEpoch = { confVer: 0, version: 0 }
 /** @param envelopes  steady ones, for one store */
 // Hot path: measure changes with bench targets put-100.
 export function encodeSteady(envelopes: readonly RaftEnvelope[], w: FrameWriter): LimitExceeded | undefined {
-  w.beginRawFrame(steadyFrameKind)
-  w.setU64(w.reserve(bodyHeaderBytes), envelopes[0]!.to.storeId)
+  begin(envelopes[0]!, w)
   for (let i = 0; i < envelopes.length; i++) {
-    const { regionId, message } = envelopes[i]!
-    const { entries } = message
-    const at = w.reserve(recordBytes)
-    w.setU32(at, message.type === append ? entries.length : acknowledgement)
-    w.setU64(at + 4, regionId)
-    w.setU64(at + 12, message.from)
-    w.setU64(at + 20, message.to)
-    w.setU64(at + 28, message.term)
-    w.setU64(at + 36, message.index)
-    w.setU64(at + 44, message.commit)
+    const envelope = envelopes[i]!
+    const { entries } = envelope.message
+    writeRecord(envelope, w)
     for (let n = 0; n < entries.length; n++) {
-      const { type, data } = entries[n]!
-      const header = w.reserve(entryHeaderBytes)
-      w.setU32(header, data.length)
-      w.setU32(header + 4, type)
-      w.append(data)
+      writeEntryHeader(entries[n]!, w)
+      w.append(entries[n]!.data)
     }
   }
   return w.endRawFrame()
+}
+
+/** Encodes a steady append with one entry. @returns the consecutive parts of its frame; one is the entry's data itself */
+export function encodeSteadyInParts(envelope: RaftEnvelope, w: FrameWriter): readonly Uint8Array[] {
+  const { entries } = envelope.message
+  assert(entries.length === 1, 'a frame in parts has one entry')
+  begin(envelope, w)
+  writeRecord(envelope, w)
+  writeEntryHeader(entries[0]!, w)
+  return w.endRawFrameWith(entries[0]!.data)
+}
+
+function begin({ to }: RaftEnvelope, w: FrameWriter): void {
+  w.beginRawFrame(steadyFrameKind)
+  w.setU64(w.reserve(bodyHeaderBytes), to.storeId)
+}
+
+function writeRecord({ regionId, message }: RaftEnvelope, w: FrameWriter): void {
+  const at = w.reserve(recordBytes)
+  w.setU32(at, message.type === append ? message.entries.length : acknowledgement)
+  w.setU64(at + 4, regionId)
+  w.setU64(at + 12, message.from)
+  w.setU64(at + 20, message.to)
+  w.setU64(at + 28, message.term)
+  w.setU64(at + 36, message.index)
+  w.setU64(at + 44, message.commit)
+}
+
+function writeEntryHeader({ type, data }: Entry, w: FrameWriter): void {
+  const at = w.reserve(entryHeaderBytes)
+  w.setU32(at, data.length)
+  w.setU32(at + 4, type)
 }
 
 /** @param sender  the store at the other end of the connection @returns envelopes whose entries are views into the frame */

@@ -217,6 +217,17 @@ for (const [name, make] of [['RocksEngine', rocks], ['MemEngine', memory]] as co
       t.ok(inner)
     })
 
+    check('leading records are written with their batch, in order with other submits', async (t, { engine }) => {
+      const value = new Uint8Array(3_000_000).fill(7)
+      engine.write(put('gone=1'))
+      engine.submit(put('k=before'), () => {})
+      const lead = new BatchWriter().put(Cf.Default, key('k'), value).deleteRange(Cf.Default, key('g'), key('h')).finish()
+      await new Promise<void>(resolve => engine.submit(new BatchWriter().put(Cf.Raft, key('index'), key('9')).finish(), resolve, lead))
+      t.ok(Buffer.from(value).equals(engine.get(Cf.Default, key('k'))!))
+      t.equal(engine.get(Cf.Default, key('gone')), undefined)
+      t.equal(text(engine.get(Cf.Raft, key('index'))), '9')
+    })
+
     check('a submitted batch may be reused at once', async (t, { engine }) => {
       const batch = new BatchWriter().put(Cf.Default, key('k'), new Uint8Array(40_000).fill(1)).finish()
       const done = submitted(engine, batch)

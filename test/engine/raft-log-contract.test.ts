@@ -1,4 +1,5 @@
 // What every RaftLog promises. One text, run on both.
+import { randomBytes } from 'node:crypto'
 import t from 'tap'
 import { emptyBytes } from '../../src/common/bytes.js'
 import { StorageError } from '../../src/common/errors.js'
@@ -79,6 +80,14 @@ for (const [name, make] of subjects) {
       t.ok(log.batch().isEmpty)
       const again = await subject.reopen()
       t.same(again.regions(), [])
+    })
+
+    check('large entries between small ones are stored whole', async (t, log, subject) => {
+      const sizes = [3, (1 << 20) + 5, 9, 1 << 20, 1]
+      const written = sizes.map((size, i) => entry(i + 1, 1, randomBytes(size)))
+      await durable(log, batch => { batch.entries(region(1), written) })
+      const read = (await subject.reopen()).entries(region(1), at(1), at(sizes.length + 1), Infinity)
+      t.same(read.map(({ data }, i) => Buffer.compare(data, written[i]!.data)), sizes.map(() => 0))
     })
 
     check('appended entries are visible at once and durable later, in order', async (t, log, subject) => {

@@ -116,6 +116,8 @@ export interface ApplierPorts {
 export class Applier {
   readonly #ports: ApplierPorts
   readonly #writer = new BatchWriter()
+  /** The records of a large entry. They begin the current batch, and the engine reads them in place. */
+  #lead: Uint8Array | undefined
   readonly #touched = new Set<ReplicaState>()
   /** Callbacks to run when the current batch is visible. */
   #runs: (() => void)[] = []
@@ -159,7 +161,7 @@ export class Applier {
     state.appliedTerm = entry.term
     this.#touched.add(state)
     this.#counted++
-    if (this.#writer.bytes > storeLimits.applyBatchBytesAim) this.flush()
+    if (this.#lead !== undefined || this.#writer.bytes > storeLimits.applyBatchBytesAim) this.flush()
     return outcome
   }
 
@@ -201,7 +203,9 @@ export class Applier {
     }
     const runs = this.#runs
     this.#runs = []
-    this.#hand(this.#writer.view(), this.#touched, runs)
+    const lead = this.#lead
+    this.#lead = undefined
+    this.#hand(this.#writer.view(), this.#touched, runs, lead)
     this.#touched.clear()
     this.#writer.clear()
   }
@@ -232,18 +236,18 @@ export class Applier {
   }
 
   // Hot path: measure changes with bench put.
-  #hand(batch: Uint8Array, states: Iterable<ReplicaState>, runs: (() => void)[]): void {
+  #hand(batch: Uint8Array, states: Iterable<ReplicaState>, runs: (() => void)[], lead?: Uint8Array): void {
     const { engine, guarded, diskTimes } = this.#ports
     const written = diskTimes?.onEngineWrite()
     if (this.#isReplaying) engine.write(batch)
     // A submitted batch may be written but not yet confirmed. Later batches queue behind it, so that confirmations stay in order.
-    else if (this.#handed.length > 0 || !engine.tryWrite(batch)) {
+    else if (lead !== undefined || this.#handed.length > 0 || !engine.tryWrite(batch)) {
       const marks: Mark[] = []
       for (const state of states) marks.push({ state, index: state.appliedIndex, term: state.appliedTerm })
-      const handed: Handed = { bytes: batch.length, marks, runs, written }
+      const handed: Handed = { bytes: batch.length + (lead?.length ?? 0), marks, runs, written }
       this.#handed.push(handed)
       this.#handedBytes += handed.bytes
-      engine.submit(batch, () => { guarded(() => { this.#done(handed) }) })
+      engine.submit(batch, () => { guarded(() => { this.#done(handed) }) }, lead)
       return
     }
     written?.()
@@ -289,7 +293,11 @@ export class Applier {
     if (header.kind !== EntryKind.Data) throw new StorageError('corruption', `raft entry of kind ${header.kind}`)
     const records = entry.data.subarray(entryHeaderBytes)
     if (header.flags & EntryFlag.Conditional) return this.#conditional(records, header.wallMs)
-    this.#writer.append(records, 0)
+    if (records.length <= storeLimits.applyBatchBytesAim || this.#isReplaying) this.#writer.append(records, 0)
+    else {
+      this.flush()
+      this.#lead = records
+    }
     return { kind: 'data', results: undefined }
   }
 

@@ -269,7 +269,7 @@ class Channel implements RpcChannel, LinkOwner {
   #enqueue(call: Call, segments: SegmentSender): void {
     const frame = call.frame!
     call.outgoing = {
-      frame: () => frame,
+      frame: () => [frame],
       onWritten: () => {
         this.#unpark(call)
         this.#flushedId = Math.max(this.#flushedId, call.id)

@@ -8,7 +8,7 @@ import { FrameWriter } from '../../wire/frame-writer.js'
 import type { Hello, RaftEnvelope } from '../../wire/messages.js'
 import { envelopeBytes } from '../../wire/raft-block.js'
 import { hasSteadyFrames } from '../../wire/segments.js'
-import { encodeSteady } from '../../wire/steady-frame.js'
+import { encodeSteady, encodeSteadyInParts } from '../../wire/steady-frame.js'
 import { Backoff } from '../outgoing/backoff.js'
 import type { Incarnations } from '../auth/incarnations.js'
 import type { Counters } from '../counters.js'
@@ -271,15 +271,24 @@ export class RaftTarget implements LinkOwner {
   #queuesOn(segments: SegmentSender): AppendQueues {
     return new AppendQueues(segments, {
       ends: this.#parts.ends,
-      encode: envelopes => {
-        // A large frame gets a writer of its own, which saves copying megabytes on the event loop.
-        const shared = this.#parts.writer
-        const writer = envelopeBytes(envelopes[0]!) > mediumBytesMax ? new FrameWriter() : shared
-        if (!this.#encode(envelopes, writer)) return undefined
-        return writer === shared ? copyBytes(writer.view()) : writer.view()
-      },
+      encode: envelopes => this.#encodeQueued(envelopes),
       overdueAtMs: () => this.#env.clock.monotonicMs() + transportLimits.tickMs + 2 * this.#path.rttMs,
     })
+  }
+
+  /** Copying megabytes stalls the event loop. So a large frame refers to its entry if it can, and otherwise gets a writer of its own. */
+  #encodeQueued(envelopes: readonly RaftEnvelope[]): readonly Uint8Array[] {
+    const first = envelopes[0]!
+    if (envelopeBytes(first) <= mediumBytesMax) {
+      const { writer } = this.#parts
+      return this.#encode(envelopes, writer) ? [copyBytes(writer.view())] : []
+    }
+    const writer = new FrameWriter()
+    const hasOneEntry = envelopes.length === 1 && first.message.entries.length === 1
+    if (!hasOneEntry || !this.#isSteady(first)) return this.#encode(envelopes, writer) ? [writer.view()] : []
+    const parts = encodeSteadyInParts(first, writer)
+    this.#countFrame(1, parts.reduce((sum, part) => sum + part.length, 0))
+    return parts
   }
 
   #clearQueue(): void {
@@ -311,20 +320,24 @@ export class RaftTarget implements LinkOwner {
 
   /** Replaces the writer's contents with one frame for each run of steady or other envelopes. @returns false if one is too large */
   #encode(envelopes: readonly RaftEnvelope[], writer: FrameWriter): boolean {
-    const { counters } = this.#parts
     writer.reset()
     for (let from = 0, to = 0; from < envelopes.length; from = to) {
       const isSteady = this.#isSteady(envelopes[to++]!)
       while (to < envelopes.length && this.#isSteady(envelopes[to]!) === isSteady) to++
       const run = to - from === envelopes.length ? envelopes : envelopes.slice(from, to)
       if ((isSteady ? encodeSteady(run, writer) : encodeRaft(run, writer)) === undefined) continue
-      counters.add(droppedOversize, envelopes.length)
+      this.#parts.counters.add(droppedOversize, envelopes.length)
       return false
     }
-    counters.add(sentFrames)
-    counters.add(sentEnvelopes, envelopes.length)
-    counters.add(sentBytes, writer.length)
+    this.#countFrame(envelopes.length, writer.length)
     return true
+  }
+
+  #countFrame(envelopes: number, bytes: number): void {
+    const { counters } = this.#parts
+    counters.add(sentFrames)
+    counters.add(sentEnvelopes, envelopes)
+    counters.add(sentBytes, bytes)
   }
 
   #isSteady({ isSteady }: RaftEnvelope): boolean { return isSteady === true && this.#takesSteady }

@@ -1,4 +1,3 @@
-import { emptyBytes } from '../../common/bytes.js'
 import type { RegionId } from '../../common/ids.js'
 import type { RaftEnvelope } from '../../wire/messages.js'
 import { envelopeBytes } from '../../wire/raft-block.js'
@@ -26,8 +25,8 @@ interface Lane {
 export interface AppendPorts {
   /** Staggers the ends of large frames. The connections to all other stores share it. */
   readonly ends: StaggeredEnds
-  /** @returns an owned frame; undefined if the envelopes were dropped */
-  encode(envelopes: readonly RaftEnvelope[]): Uint8Array | undefined
+  /** @returns the consecutive parts of their frame; none if the envelopes were dropped */
+  encode(envelopes: readonly RaftEnvelope[]): readonly Uint8Array[]
   /** When the response to an append that is written now will be overdue. */
   overdueAtMs(): number
 }
@@ -88,7 +87,7 @@ export class AppendQueues {
   #enqueue(stream: QueuedStream): void {
     const lanes: Lane[] = []
     this.#sender.enqueue(stream, {
-      frame: () => this.#ports.encode(this.#gather(stream, lanes)) ?? emptyBytes,
+      frame: () => this.#ports.encode(this.#gather(stream, lanes)),
       beforeEnd: (frameBytes, tookMs, nowMs) => this.#ports.ends.waitMs(frameBytes, tookMs, nowMs),
       onWritten: () => { for (const lane of lanes) this.#advance(lane) },
     })

@@ -23,8 +23,8 @@ const backlogMs = 250
 
 /** A frame that waits for its turn. */
 export interface Outgoing {
-  /** Called once, when the frame's first byte is due. @returns owned bytes */
-  frame(): Uint8Array
+  /** Called once, when the frame's first byte is due. @returns its consecutive parts, which must not change */
+  frame(): readonly Uint8Array[]
   /** Called once, before the last segments of a frame that has several. @returns how long they should wait, in ms */
   beforeEnd?(frameBytes: number, tookMs: number, nowMs: number): number
   /** Its last byte has been handed to the socket, so whatever is sent from now on arrives after it. */
@@ -158,7 +158,8 @@ class StreamQueue implements PacedStream {
   readonly #waiting = new Set<Outgoing>()
   #current: Outgoing | undefined
   /** What is left of the current frame. */
-  #rest = emptyBytes
+  #rest: Uint8Array[] = []
+  #restBytes = 0
   #frameBytes = 0
   #begunAtMs = 0
   /** Set while the end of the current frame waits. */
@@ -177,19 +178,21 @@ class StreamQueue implements PacedStream {
   sendSegment(bytesMax: number): number {
     if (this.#current === undefined) {
       [this.#current] = this.#waiting
-      this.#rest = this.#current!.frame()
-      this.#frameBytes = this.#rest.length
+      this.#rest = [...this.#current!.frame()]
+      this.#frameBytes = this.#restBytes = this.#rest.reduce((sum, part) => sum + part.length, 0)
       if (this.#frameBytes > segmentBytesMax) this.#begunAtMs = this.env.clock.monotonicMs()
     }
     const outgoing = this.#current!
-    const part = this.#rest.subarray(0, bytesMax)
-    this.#rest = this.#rest.subarray(part.length)
+    const next = this.#rest.shift() ?? emptyBytes
+    const part = next.subarray(0, bytesMax)
+    if (part.length < next.length) this.#rest.unshift(next.subarray(part.length))
+    this.#restBytes -= part.length
     this.#write(part, this.#trial, 0)
-    if (this.#rest.length === 0) {
+    if (this.#restBytes === 0) {
       // Notify before removing the frame, so that a stream that the callback refills never counts as idle.
       outgoing.onWritten()
       this.#remove(outgoing)
-    } else if (this.#rest.length <= segmentBytesMax && this.#rest.length + part.length > segmentBytesMax) this.#beforeEnd(outgoing)
+    } else if (this.#restBytes <= segmentBytesMax && this.#restBytes + part.length > segmentBytesMax) this.#beforeEnd(outgoing)
     return part.length
   }
 
@@ -217,6 +220,6 @@ class StreamQueue implements PacedStream {
     if (outgoing !== this.#current) return
     this.#hold?.cancel()
     this.#current = this.#hold = undefined
-    this.#rest = emptyBytes
+    this.#rest = []
   }
 }

@@ -1,6 +1,6 @@
 // The steady path: its frame, its negotiation, and the cases in which a store must leave it.
 import t from 'tap'
-import { copyBytes, emptyBytes, utf8 } from '../../../src/common/bytes.js'
+import { concatBytes, copyBytes, emptyBytes, utf8 } from '../../../src/common/bytes.js'
 import { logIndex, peerId, regionId, storeId, term } from '../../../src/common/ids.js'
 import { message } from '../../../src/raft/message.js'
 import type { MessageFields } from '../../../src/raft/message.js'
@@ -13,7 +13,7 @@ import { FrameWriter } from '../../../src/wire/frame-writer.js'
 import type { Hello, RaftEnvelope } from '../../../src/wire/messages.js'
 import { checkEnvelope } from '../../../src/wire/raft-rules.js'
 import { Framing } from '../../../src/wire/segments.js'
-import { decodeSteady, encodeSteady } from '../../../src/wire/steady-frame.js'
+import { decodeSteady, encodeSteady, encodeSteadyInParts } from '../../../src/wire/steady-frame.js'
 import { FakeWorld } from '../../transport/fake.js'
 import { hello, secret } from '../../transport/real.js'
 import { Stores } from '../situation-kit.js'
@@ -46,6 +46,15 @@ function frameOf(envelopes: readonly RaftEnvelope[]): FrameReader {
   reader.next()
   return reader
 }
+
+t.test('a frame in parts has the bytes of a whole one, and does not copy its entry', async t => {
+  for (let length = 1; length <= 8; length++) {
+    const envelope = steady(11, 12, append(7, 9, 'x'.repeat(length)))
+    const parts = encodeSteadyInParts(envelope, new FrameWriter())
+    t.strictSame(concatBytes(...parts), frameOf([envelope]).bytes)
+    t.equal(parts[1], envelope.message.entries[0]!.data)
+  }
+})
 
 t.test('a steady frame returns its messages', async t => {
   t.strictSame(decodeSteady(frameOf(samples), storeId(1)), { ok: true, value: samples })
