@@ -1,8 +1,11 @@
 /** Large values on links with a limited rate. The values are random, so compression does not help. */
+import { fork } from 'node:child_process'
+import type { Serializable } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import { emptyBytes } from '../../src/common/bytes.js'
 import { farRttMs } from '../../src/verify/zones/three-zones.js'
-import { median } from '../harness/figures.js'
+import { BenchError, median } from '../harness/figures.js'
+import type { BulkPut } from './bulk-writer-main.js'
 import type { Outcome } from './outcomes.js'
 import { counted, expectValue, megabytesText, sample, secondsText, timed } from './trial.js'
 import type { Trial } from './trial.js'
@@ -52,11 +55,23 @@ export async function largeClient(trial: Trial): Promise<Outcome> {
   }
 }
 
+/** Starts a client process in a. @returns a function that has it write the value; the process then exits */
+async function bulkWriter({ cluster, signal }: Trial, key: string, value: Uint8Array): Promise<() => Promise<void>> {
+  const child = fork(new URL('./bulk-writer-main.js', import.meta.url), { serialization: 'advanced', signal })
+  const ask = (message: Serializable): Promise<void> => new Promise((resolve, reject) => {
+    child.once('message', () => { resolve() }).once('error', reject)
+    child.once('exit', () => { reject(new BenchError('the client that writes the large value failed')) }).send(message)
+  })
+  cluster.network.place(child.pid!, 'a')
+  await ask({ pdAddresses: cluster.processes.pdAddresses, key, value, timeoutMs } satisfies BulkPut)
+  return () => ask('write').then(() => { child.disconnect() })
+}
+
 export async function besideBulk(trial: Trial): Promise<Outcome> {
   const { network, pd } = trial.cluster
   const shape = { rttMs: 60, mbitPerS: 20 }
   const [key, value] = ['z/bulk', randomBytes(valueBytes)]
-  const [bulkClient, client] = [await trial.client('a', { timeoutMs }), await trial.client('a')]
+  const [writeBulk, client] = [await bulkWriter(trial, key, value), await trial.client('a')]
   for (const [one, other] of [['a', 'b'], ['a', 'c'], ['b', 'c']] as const) network.shape(one, other, shape)
   // Stores take the lowest of their last pings as a path's round-trip time, and until then mistake the new delay for a queue.
   await trial.pause(10_000)
@@ -71,7 +86,7 @@ export async function besideBulk(trial: Trial): Promise<Outcome> {
   const latencies: number[] = []
   let isOver = false
   const [tookMs] = await Promise.all([
-    timed(() => bulkClient.raw.put(key, value).then(() => trial.caughtUp(timeoutMs))).finally(() => { isOver = true }),
+    timed(() => writeBulk().then(() => trial.caughtUp(timeoutMs))).finally(() => { isOver = true }),
     (async (): Promise<void> => { while (!isOver) latencies.push(await timed(write)) })(),
   ])
   const [elections, slowestMs] = [await terms() - termsBefore, Math.max(...latencies)]

@@ -4,13 +4,13 @@ const windowLimits = {
   /** The bytes sent at once on a path whose rate is unknown. */
   initialBytes: 32 << 10,
   bytesMax: 32 << 20,
-  /** The queueing delay that bulk data may cause is a third of the round-trip time, within these bounds. */
+  /** The queueing delay that bulk data may cause is a quarter of the round-trip time, within these bounds. */
   targetMsMin: 15,
   targetMsMax: 50,
   /** A delay above this always shrinks the window. */
   ceilingMs: 100,
   /** While there is no queue, the window is this multiple of the measured rate times the round-trip time. */
-  probeGain: 1.6,
+  probeGain: 1.4,
   paceGain: 1.25,
   /**
    * After this many rounds at the smallest window, the remaining delay is not caused by this sender, and counts as the path's round-trip
@@ -68,7 +68,7 @@ export class SendWindow {
 
   get bytes(): number { return this.#bytes }
 
-  get #targetMs(): number { return Math.min(Math.max(this.#baseMs / 3, windowLimits.targetMsMin), windowLimits.targetMsMax) }
+  get #targetMs(): number { return Math.min(Math.max(this.#baseMs / 4, windowLimits.targetMsMin), windowLimits.targetMsMax) }
   get #bytesPerMs(): number { return windowLimits.paceGain * this.#bytes / (this.#baseMs + this.#targetMs) }
 
   /** Call it at least once before anything is sent. */
