@@ -148,11 +148,12 @@ function addSplit(region: Command): void {
 }
 
 /** Waits briefly for the new regions to elect leaders and report them to PD. */
-async function routesOf(pd: Connection['pd'], regions: readonly Region[]): Promise<readonly RegionRoute[]> {
+export async function routesOf(pd: Pick<Connection['pd'], 'getRegionById'>, regions: readonly Region[]): Promise<readonly RegionRoute[]> {
   const one = async (region: Region): Promise<RegionRoute> => {
     for (let attempt = 0; attempt < attempts; attempt++) {
       const route = await pd.getRegionById(region.regionId)
-      if (route?.leader !== undefined) return route
+      // One part keeps the id, and PD has its old range until its leader reports.
+      if (route?.leader !== undefined && route.region.epoch.version >= region.epoch.version) return route
       // The split is done, so running out of time here is no failure.
       if (timeLeftMs() <= 2 * pauseMs) break
       await pause(pauseMs)
