@@ -100,7 +100,7 @@ async function huntOne(plant, folder, flags) {
 /** One seed with the plant in it, for reading. */
 async function replay(plant, folder, flags) {
   const bundle = join(folder, 'replay.js')
-  await buildPlanted(plant, bundle)
+  await buildPlanted(plant, bundle, 'inline')
   const { runSeed, report } = await import(pathToFileURL(bundle).href)
   const print = flags.log ? text => { console.log(text) } : undefined
   const outcome = await runSeed(flags.level ?? levelsOf(plant)[0], { seed: Number(flags.seed), untilMs: undefined, print, disksFail: plant.disks || flags.disks === true })

@@ -69,11 +69,11 @@ export function levelsOf({ changes }) {
 export const isSimulated = ({ changes }) => changes.some(({ file }) => /^src\/.*\.ts$/.test(file))
 
 /** The simulator with the plant in it, as one module that exports runSeed, runTwice and report. */
-export async function buildPlanted(plant, outfile) {
+export async function buildPlanted(plant, outfile, sourcemap = false) {
   const texts = plantedFiles(plant)
   await build({
     absWorkingDir: root, outfile, bundle: true, packages: 'external', format: 'esm', platform: 'node', target: 'node20',
-    sourcemap: 'inline', logLevel: 'silent',
+    sourcemap, logLevel: 'silent',
     stdin: { contents: 'export { runSeed, runTwice } from "./src/sim/run.ts"; export { report } from "./src/sim/outcome.ts"', resolveDir: root },
     plugins: [{
       name: 'plant',

@@ -16,7 +16,7 @@ import { cpuSeconds, inParallel, pause, residentBytes, temporaryFolder, until } 
 import type { RunContext } from '../harness/run-context.js'
 import { printSection } from '../harness/section.js'
 
-const storeCount = 100
+const storeCounts = { min: 3, max: 100, regionsEach: 100 }
 const routesAsked = 100
 
 type Row = readonly [what: string, measured: string]
@@ -32,6 +32,7 @@ export async function runPdScale(options: BenchOptions, context: RunContext): Pr
   try {
     await pd.tso(1)
     const regions = context.isGiven('regions') ? options.regions : 1_000_000
+    const storeCount = Math.min(Math.max(Math.ceil(regions / storeCounts.regionsEach), storeCounts.min), storeCounts.max)
     const cluster = { env: node.env, secret: readClusterSecret(defaultClusterSecretFile(folder)), pdAddresses, stores: storeCount, regions }
     for (let index = 0; index < storeCount; index++) stores.push(new ModelledStore(cluster, index))
     for (const store of stores) await store.join()

@@ -38,8 +38,8 @@ t.test('raft level: each is found by the rule that its file names, and its seed 
 })
 
 t.test('cluster level: some that are found soon', async t => {
-  // The plan of seed 12 has contended transactions, and faults that let many of them commit.
-  for (const { name, what, status, cleanRule } of hunt('P27', ...isLong ? ['P10'] : ['--from', '12'], '--seeds', '20')) {
+  // The plan of seed 13 has contended transactions, and faults that let many of them commit.
+  for (const { name, what, status, cleanRule } of hunt('P27', ...isLong ? ['P10'] : ['--from', '13'], '--seeds', '20')) {
     t.equal(status, 'found', `${name}: ${what}`)
     t.equal(cleanRule, undefined)
   }
