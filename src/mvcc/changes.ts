@@ -167,7 +167,10 @@ export class ChangeLog {
     return key.length === 0 || (floor.key.length > 0 && compareBytes(key, floor.key) >= 0)
   }
 
-  /** The final changes in [start, end) after a cursor that `reaches` accepts, and the next cursor. An empty `end` is unbounded. */
+  /**
+   * The final changes in [start, end) after a cursor, and the next cursor. The buffer must have all changes after the cursor.
+   * An empty `end` is unbounded.
+   */
   after(cursor: Cursor, start: Uint8Array, end: Uint8Array, bytesMax: number): Part {
     const changes: Change[] = []
     let bytes = 0

@@ -35,7 +35,7 @@ interface Pending {
 const coldReadChance = 0.2
 const slowReadMsMax = 3_000
 /** The probability that a record is in the files that a compaction processes. */
-const metChance = 0.8
+const compactedChance = 0.8
 
 /** Healing does not shorten a wait that has begun, and a healed cluster must accept writes soon. */
 const stallMsMax = 8_000
@@ -191,7 +191,7 @@ export class SimDisk {
       versions: versionRules,
       onPut: (cf: Cf, key: Uint8Array, value: Uint8Array) => { this.onPut?.(cf, key, value) },
       onIngest: (key: Uint8Array) => { this.onIngest?.(key) },
-      isCompacted: () => this.#random.chance(metChance),
+      isCompacted: () => this.#random.chance(compactedChance),
       deferRead: (run: () => void) => { env.post(this.#readMs(), run) },
     }
     if (this.#engine === undefined) this.rot = new Rot(this.#engine = new MemEngine(options))

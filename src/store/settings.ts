@@ -37,7 +37,7 @@ export interface StoreConfig {
   readonly peerStaleMs: number
   /** A region without reads or writes for this long hibernates (peer/hibernation.ts). */
   readonly hibernateAfterMs: number
-  /** After an interruption, a store gets leaders from this one once it has responded without a gap for this long. Default: 10 s. */
+  /** How long another store must respond again after an outage before leaders are transferred to it. Default: 10 s. */
   readonly stableMs?: number
   /** A stopping store exits when it has had no request to redirect for this long. */
   readonly stopQuietMs: number

@@ -9,7 +9,7 @@ import type { Unfinished, UnfinishedFrames } from './memory/partial-frames.js'
 
 /** The receiver of complete frames. */
 export interface FrameSink {
-  /** @param frames owned */
+  /** @param frames  the sink may keep them; nothing overwrites them */
   push(frames: Uint8Array, arrivedAtMs: number): void
 }
 

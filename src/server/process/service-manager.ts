@@ -10,7 +10,7 @@ export interface Reported {
 }
 
 /** The addon's functions. Node itself cannot send datagrams to unix sockets. */
-interface Voice {
+interface NativeCalls {
   /** @returns 0, or an errno */
   notify(address: string, message: string): number
   /** How long the Raft log has been waiting for its disk. */
@@ -30,7 +30,7 @@ const patienceMs = 120_000
  */
 export class ServiceManager {
   readonly #address: string
-  readonly #voice: Voice
+  readonly #native: NativeCalls
   readonly #log: LogSink
   readonly #isWatching: boolean
   readonly #reportMs: number
@@ -42,9 +42,9 @@ export class ServiceManager {
   #isUnheard = false
 
   /** @param watchMs  the watchdog timeout; 0 if there is no watchdog */
-  constructor(address: string, watchMs: number, voice: Voice, log: LogSink) {
+  constructor(address: string, watchMs: number, native: NativeCalls, log: LogSink) {
     this.#address = address
-    this.#voice = voice
+    this.#native = native
     this.#log = log
     this.#isWatching = watchMs > 0
     this.#reportMs = watchMs > 0 ? Math.min(reportMsMax, watchMs / reportsPerWatchdog) : reportMsMax
@@ -86,7 +86,7 @@ export class ServiceManager {
   #isServing(): boolean { return this.#phase === 'serving' }
 
   #report(...news: readonly string[]): void {
-    const waitsMs = this.#voice.logWaitsMs()
+    const waitsMs = this.#native.logWaitsMs()
     const isStuck = waitsMs >= this.#reportMs
     if (news.length > 0) this.#owed = news
     const lines: string[] = []
@@ -103,7 +103,7 @@ export class ServiceManager {
 
   #notify(lines: readonly string[]): boolean {
     if (lines.length === 0) return true
-    const error = this.#voice.notify(this.#address, lines.join('\n'))
+    const error = this.#native.notify(this.#address, lines.join('\n'))
     if (error !== 0 && !this.#isUnheard) {
       this.#log(this.#node?.name ?? 'node', 'warn', 'node.manager-unheard', { socket: this.#address, errno: error })
     }

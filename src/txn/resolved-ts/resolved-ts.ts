@@ -139,7 +139,7 @@ export class ResolvedTs implements RegionObserver {
     return this.#below(led, oldest !== undefined && oldest.startTs < now ? oldest.startTs : now)
   }
 
-  /** Like `upTo`, but passes the start of transactions that watchers have pushed. */
+  /** The resolved timestamp for watches. A lock holds it back only to the lowest timestamp at which its transaction can still commit. */
   upToForWatches(led: LedRegion, now: Ts): Ts | undefined {
     let ts = now
     for (const { startTs, commitsAbove } of led.locks.open) {

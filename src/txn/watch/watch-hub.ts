@@ -182,7 +182,7 @@ export class WatchHub implements RegionObserver {
     this.#answers.tell(poll, part, poll.respond)
   }
 
-  // --- region events -------- --------------------------------------------------------------------------------------
+  // ---- region events
 
   // Hot path: measure changes with bench txn.
   onApplied(regionId: RegionId, _index: LogIndex, records: Uint8Array): void {
