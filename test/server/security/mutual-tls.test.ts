@@ -44,6 +44,8 @@ const cluster = await startCluster({
 t.teardown(() => cluster.close())
 const [pd, store] = [cluster.pdAddresses[0]!, cluster.stores[0]!]
 const members = await cluster.client().pd.getMembers()
+/** PD's leader can change while the tests run. */
+const leaderUrl = async (): Promise<string> => (await cluster.client().pd.getMembers()).find(member => member.isLeader)!.clientUrls[0]!
 const pdDenied = { error: { kind: 'PermissionDenied' } }
 
 /** What `connect` waits for, without its retries. */
@@ -110,7 +112,7 @@ t.test('binary protocol: each role gets what it needs, and loopback adds nothing
   await t.rejects(writing.destroyRange(range), PermissionDeniedError)
   await t.rejects(writing.pd.raiseSafePoint(from), { name: 'PdRefusedError', ...pdDenied })
   await admins.destroyRange(range)
-  const leader = members.find(member => member.isLeader)!.clientUrls[0]!.replace('https://', '')
+  const leader = (await leaderUrl()).replace('https://', '')
   const label = (as: typeof admin) => cluster.connection({ tls: as }).channel(leader)
     .call('SetPlacement', { rules: 'not JSON' }, { timeoutMs: patienceMs })
   t.match(await label(writer), { result: pdDenied })
@@ -280,7 +282,7 @@ t.test('a node proves the secret through a tunnel, and still needs an admin cert
 })
 
 t.test('gRPC: every member serves timestamps that are addressed to the leader', async t => {
-  const headers = { 'pd-forwarded-host': members.find(member => member.isLeader)!.clientUrls[0]! }
+  const headers = { 'pd-forwarded-host': await leaderUrl() }
   for (const address of cluster.pdAddresses) {
     await grpc(reader, address, 'pdpb.PD/GetMembers', {}, headers)
     t.match(await grpc(reader, address, 'pdpb.PD/Tso', { count: 3 }, headers), { code: Status.OK, response: { count: 3 } })
