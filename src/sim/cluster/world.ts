@@ -1,4 +1,4 @@
-import type { RegionId, StoreId } from '../../common/ids.js'
+import type { RegionId, StoreId, Ts } from '../../common/ids.js'
 import type { LogFields, LogLevel, Network } from '../../common/env.js'
 import { sameEpoch } from '../../common/region.js'
 import { laterTs } from '../../common/ts-codec.js'
@@ -137,7 +137,7 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
     this.oracles = new ClusterOracles({
       leaseMs: plan.store.leaseMs, pdLeaseMs: defaultPdConfig.leaseMs, nowMs: () => this.scheduler.now,
       infosOf: id => this.infos(id),
-      safePoint: () => this.book.safePoint,
+      safePoint: () => this.#latestSafePoint(),
       silentMs: id => this.#silentMs(id),
       hostOf: id => this.storeHosts.find(host => host.identity?.storeId === id), onLeader: host => { this.nemesis.onLeader(host.node) },
     })
@@ -271,8 +271,13 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
     })
   }
 
+  /** Stores may collect garbage at a safe point before the next periodic check has recorded it. */
+  #latestSafePoint(): Ts {
+    return this.pdHosts.reduce((ts, { pd }) => pd === undefined ? ts : laterTs(ts, pd.state.gc.safePoint), this.book.safePoint)
+  }
+
   look(): void {
-    for (const { pd } of this.pdHosts) if (pd !== undefined) this.book.safePoint = laterTs(this.book.safePoint, pd.state.gc.safePoint)
+    this.book.safePoint = this.#latestSafePoint()
     if (this.pdHosts.some(({ pd }) => pd?.state.scheduling.slowStore !== undefined)) this.slowStoreAtMs = this.scheduler.now
     this.barriers.look()
     this.hosts?.look()
