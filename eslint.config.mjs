@@ -24,7 +24,7 @@ export default tseslint.config(
     files: ['src/**/*.{ts,tsx}', 'test/**/*.ts', 'bench/**/*.ts'],
     ignores: ['src/wire/generated/**'],
     plugins: { '@typescript-eslint': tseslint.plugin },
-    languageOptions: { parser: tseslint.parser, parserOptions: { project: './tsconfig.json', jsDocParsingMode: 'none' } },
+    languageOptions: { parser: tseslint.parser, parserOptions: { project: './tsconfig.json' } },
     linterOptions: { reportUnusedDisableDirectives: 'error' },
     rules: {
       ...plainRules,
