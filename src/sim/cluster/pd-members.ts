@@ -42,7 +42,7 @@ export class PdMembers {
   /** Checks that every running member lists exactly the running members, as voters. @returns the first mismatch */
   mistake(leader: PdNode): string | undefined {
     if (this.#asking > 0) return 'PD has not answered about its members'
-    const running = this.hosts.filter(host => !host.isSpare)
+    const running = this.hosts.filter(host => !host.isSpare && !isStranded(host, leader))
     const wanted = running.map(host => `${host.memberId} voter`).sort().join()
     for (const pd of [leader, ...running.map(host => host.pd)]) {
       const listed = pd?.members().map(({ memberId, role }) => `${memberId} ${role}`).sort().join()
@@ -50,4 +50,12 @@ export class PdMembers {
     }
     return undefined
   }
+}
+
+/** True for a removed member that knows the address of no current member. It cannot learn of its removal, so an operator must stop it. */
+function isStranded({ pd, memberId }: PdHost, leader: PdNode): boolean {
+  if (pd === undefined || !leader.state.retiredMembers.has(memberId)) return false
+  const current = leader.members().flatMap(member => member.peerUrls)
+  const known = [...pd.members().map(member => member.memberId), ...pd.directory.listedIds]
+  return known.every(id => !current.includes(pd.directory.urlOf(id) ?? ''))
 }
