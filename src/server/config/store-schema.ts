@@ -310,7 +310,7 @@ const heartbeatFields: readonly Field[] = [
   {
     key: 'server.snap-io-max-bytes-per-sec', kind: 'size', default: initial.snapshotBytesPerSecond, min: 64 * kib, max: 64 * gib,
     doc: 'Bandwidth limit for snapshots sent by this store. While it serves clients, snapshots for regions that are not missing a replica '
-      + 'get a fifth of it, or 20 MiB/s if that is more.',
+      + 'get a tenth of it, or 10 MiB/s if that is more.',
   },
   {
     key: 'server.concurrent-send-snap-limit', kind: 'integer', default: initial.snapshotConcurrencyMax, min: 1, max: 64,

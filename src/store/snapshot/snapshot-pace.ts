@@ -5,7 +5,7 @@ import type { Peer } from '../peer/peer.js'
 import type { StoreShared } from '../shared.js'
 
 /** The bandwidth that non-urgent snapshots share: a fraction of the limit, but at least `bytesMin` bytes per second. */
-const background = { share: 1 / 5, bytesMin: 20 << 20 } as const
+const background = { share: 1 / 10, bytesMin: 10 << 20 } as const
 /** Above this many written bytes per second, a region's log might outrun a slow snapshot, so the snapshot is urgent. */
 const writtenBytesMax = 1 << 20
 const votersMin = 3
