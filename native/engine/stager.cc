@@ -1,5 +1,6 @@
 #include "stager.h"
 
+#include <rocksdb/convenience.h>
 #include <rocksdb/sst_file_writer.h>
 #include <sys/resource.h>
 #include <unistd.h>
@@ -38,6 +39,15 @@ Status ForEachRow(Slice rest, Visit visit) {
     if (op != kPut || family > kFamilyWrite) return Status::InvalidArgument("an operation that is not a row");
     if (Status status = visit(family, Slice(rest.data(), keyBytes), Slice(rest.data() + keyBytes, valueBytes)); !status.ok()) return status;
     rest.remove_prefix(keyBytes + valueBytes);
+  }
+  return Status::OK();
+}
+
+/** The caches stay valid, because a range tombstone has emptied the range, and another one precedes its next use. */
+Status DropRowFiles(const Engine& engine, const Slice& start, const Slice& end) {
+  for (const int family : {kFamilyDefault, kFamilyWrite}) {
+    Status status = rocksdb::DeleteFilesInRange(engine.db(), engine.Family(family), &start, end.empty() ? nullptr : &end, false);
+    if (!status.ok()) return status;
   }
   return Status::OK();
 }
@@ -187,6 +197,7 @@ void Stager::Loop() {
 }
 
 Status Stager::Run(Job& job) {
+  if (job.kind == Job::kDropFiles) return DropRowFiles(*engine_, job.first, job.second);
   if (job.kind == Job::kBegin) {
     staged_[job.id] = std::make_unique<StagedRows>(engine_, std::move(job.first), std::move(job.second));
     return Status::OK();

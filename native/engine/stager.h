@@ -24,11 +24,11 @@ class StagedRows;
 class Stager {
  public:
   struct Job {
-    enum Kind : int32_t { kBegin = 0, kAdd = 1, kSeal = 2, kIngest = 3, kDiscard = 4 };
+    enum Kind : int32_t { kBegin = 0, kAdd = 1, kSeal = 2, kIngest = 3, kDiscard = 4, kDropFiles = 5 };
     int32_t kind;
     /** Of the staged rows; the caller chooses it. */
     uint64_t id;
-    /** kBegin: start and end of the range. kAdd: a packed batch. */
+    /** kBegin, kDropFiles: start and end of the range. kAdd: a packed batch. */
     std::string first;
     std::string second;
   };

@@ -317,6 +317,11 @@ export interface Engine extends EngineReader {
   damages(): readonly EngineDamage[]
   /** Deletes the files that lie entirely in [start, end], including damaged ones. No replica may have rows there. */
   dropFiles(cf: Cf, start: Uint8Array, end: Uint8Array): void
+  /**
+   * Deletes, on a background thread, the files of values and commit records that lie entirely in [start, end); an empty end is unbounded.
+   * It is durable at once, and ignores engine snapshots. Any deleted row of the range may reappear. No replica may have rows there.
+   */
+  dropFilesLater(start: Uint8Array, end: Uint8Array, done: StageDone): void
   /** Drains submits, flushes, closes. Idempotent. */
   close(): Promise<void>
 }

@@ -7,6 +7,7 @@ import { err, ok } from '../common/result.js'
 import { BatchOp, Cf, wholeValue } from './api.js'
 import type {
   Engine, EngineDamage, EngineSnapshot, EngineStats, ExpiryEstimate, Hot, PendingRead, ReadDone, ScanOptions, ScanPage, StagedRows,
+  StageDone,
   ValuesPage, VersionGarbage,
 } from './api.js'
 import { isBatch, readBatch } from './batch-writer.js'
@@ -347,6 +348,7 @@ export class MemEngine implements Engine {
 
   damages(): readonly EngineDamage[] { return [] }
   dropFiles(): void {}
+  dropFilesLater(_start: Uint8Array, _end: Uint8Array, done: StageDone): void { this.#later(this.#options.defer, () => { done(undefined) }) }
 
   close(): Promise<void> {
     if (!this.#closed) {

@@ -7,7 +7,7 @@ import type { PackedKeys } from '../common/packed-keys.js'
 import { Cf, cfNames, wholeValue } from './api.js'
 import type {
   Engine, EngineCalls, EngineDamage, EngineSnapshot, EngineStats, ExpiryEstimate, Hot, PendingRead, ReadDone, RecordReader, ScanOptions,
-  ScanPage, SharedSnapshot, StagedRows, ValuesPage, VersionGarbage,
+  ScanPage, SharedSnapshot, StagedRows, StageDone, ValuesPage, VersionGarbage,
 } from './api.js'
 import { addon, storageError } from './native.js'
 import { RocksIngestFiles } from './rocks-ingest-files.js'
@@ -159,6 +159,7 @@ export class RocksEngine implements Engine {
   }
 
   stage(start: Uint8Array, end: Uint8Array): StagedRows { return this.#staging.stage(start, end) }
+  dropFilesLater(start: Uint8Array, end: Uint8Array, done: StageDone): void { this.#staging.dropFiles(start, end, done) }
 
   snapshot(): RocksSnapshot {
     try {

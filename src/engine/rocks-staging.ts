@@ -4,7 +4,7 @@ import type { StagedRows, StageDone } from './api.js'
 import { addon, storageError } from './native.js'
 
 /** Mirrors Job::Kind in native/engine/stager.h. */
-const Job = { Begin: 0, Add: 1, Seal: 2, Ingest: 3, Discard: 4 } as const
+const Job = { Begin: 0, Add: 1, Seal: 2, Ingest: 3, Discard: 4, DropFiles: 5 } as const
 
 /** The staged rows of one RocksEngine. One native thread runs their jobs and completes them in order. */
 export class RocksStaging {
@@ -16,21 +16,24 @@ export class RocksStaging {
 
   stage(start: Uint8Array, end: Uint8Array): StagedRows {
     const id = ++this.#lastId
-    const queue = (kind: number, done?: StageDone, first: Uint8Array = emptyBytes, second: Uint8Array = emptyBytes): void => {
-      try {
-        addon.engineStage(this.#handle, kind, id, first, second)
-      } catch (error) {
-        throw storageError(error)
-      }
-      this.#waiting.push(done)
-    }
-    queue(Job.Begin, undefined, start, end)
+    this.#queue(Job.Begin, id, undefined, start, end)
     return {
-      add: (batch, done) => { queue(Job.Add, done, batch) },
-      seal: done => { queue(Job.Seal, done) },
-      ingest: done => { queue(Job.Ingest, done) },
-      discard: () => { queue(Job.Discard) },
+      add: (batch, done) => { this.#queue(Job.Add, id, done, batch) },
+      seal: done => { this.#queue(Job.Seal, id, done) },
+      ingest: done => { this.#queue(Job.Ingest, id, done) },
+      discard: () => { this.#queue(Job.Discard, id) },
     }
+  }
+
+  dropFiles(start: Uint8Array, end: Uint8Array, done: StageDone): void { this.#queue(Job.DropFiles, 0, done, start, end) }
+
+  #queue(kind: number, id: number, done?: StageDone, first: Uint8Array = emptyBytes, second: Uint8Array = emptyBytes): void {
+    try {
+      addon.engineStage(this.#handle, kind, id, first, second)
+    } catch (error) {
+      throw storageError(error)
+    }
+    this.#waiting.push(done)
   }
 
   onDone(errors: readonly (Error | undefined)[]): void {

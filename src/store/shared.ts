@@ -23,6 +23,7 @@ import { BusyWatch } from './health/busy-watch.js'
 import { LatencyWatch } from './health/latency-watch.js'
 import { Observers } from './observers.js'
 import { Pins } from './read/pins.js'
+import { ClearedRanges } from './gc/cleared-ranges.js'
 import { Reclaimer } from './gc/reclaimer.js'
 import { RegionTable } from './region-table.js'
 import { SafePoint } from './gc/safe-point.js'
@@ -112,6 +113,7 @@ export class StoreShared {
   readonly safePoint: SafePoint
   readonly applier: Applier
   readonly reclaimer: Reclaimer
+  readonly clearedRanges: ClearedRanges = new ClearedRanges(this)
   readonly backlog: CompactionBacklog<Peer>
   readonly counters: StoreCounters = {
     turns: 0, regionTicks: 0, appends: 0, syncs: 0, writes: 0, leaseReads: 0, indexReads: 0, replicaReads: 0, messagesIn: 0,
@@ -168,7 +170,7 @@ export class StoreShared {
     this.safePoint = new SafePoint(this.log)
     this.applier = new Applier({
       engine, evaluator, childAction, diskTimes, guarded: run => { this.guarded(run) },
-      onClearing: range => { this.reclaimer.onClearing(range) },
+      onClearing: range => { this.clearedRanges.onClearing(range) },
     })
   }
 

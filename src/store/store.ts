@@ -227,6 +227,7 @@ class Store implements StoreApi {
     this.#every(1_000, () => { this.#loads.run() })
     this.#every('regionHeartbeatMs', () => {
       this.#shared.reclaimer.run()
+      this.#shared.clearedRanges.run()
       this.#heartbeats.report()
     })
     this.#every('storeHeartbeatMs', () => { deps.pd.storeHeartbeat(this.stats()) })

@@ -27,8 +27,6 @@ const regionsPerRun = 256
 const smallValueBytesMax = 16 << 10
 const largeValueBytesMin = 64 << 10
 
-type Range = Pick<Region, 'startKey' | 'endKey'>
-
 interface Span {
   readonly cf: Cf
   readonly start: Uint8Array
@@ -58,9 +56,6 @@ class Dead {
 export class Reclaimer {
   readonly #dead = new WeakMap<Peer, Dead>()
   readonly #due = new Set<Peer>()
-  /** The ranges that replicas have given up: those since the last run, and earlier ones, which are ready to compact. */
-  readonly #clearing: Range[] = []
-  #cleared: Range[] = []
 
   constructor(readonly engine: Engine, readonly config: { readonly regionSplitBytes: number }) {}
 
@@ -93,17 +88,9 @@ export class Reclaimer {
     return dead
   }
 
-  /** Queues a compaction of a range that a replica left or a snapshot replaces. Without new writes, the engine would never compact it. */
-  onClearing({ startKey, endKey }: Range): void {
-    const bytes = dataFamilies.reduce<number>((sum, cf) => sum + this.engine.approximateBytes(cf, startKey, endKey), 0)
-    if (bytes >= this.config.regionSplitBytes / splitShare) this.#clearing.push({ startKey, endKey })
-  }
-
-  #compact({ startKey, endKey }: Range): boolean { return dataFamilies.every(cf => this.engine.compact(cf, startKey, endKey)) }
+  #compact({ startKey, endKey }: Region): boolean { return dataFamilies.every(cf => this.engine.compact(cf, startKey, endKey)) }
 
   run(): void {
-    // A new range waits for one run, by which time its tombstone has reached the engine.
-    this.#cleared = [...this.#cleared.filter(range => !this.#compact(range)), ...this.#clearing.splice(0)]
     let measurements = 0
     for (const peer of [...this.#due].slice(0, regionsPerRun)) {
       if (measurements >= measurementsPerRun) return

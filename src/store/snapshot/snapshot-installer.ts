@@ -59,7 +59,9 @@ export class SnapshotInstaller {
   }
 
   /** Whether rows written to this range now could be deleted by a pending cleanup. */
-  isBusyIn(range: Region): boolean { return this.#isWiping || [...this.#clearing].some(one => regionsOverlap(one, range)) }
+  isBusyIn(range: Region): boolean {
+    return this.#isWiping || [...this.#clearing].some(one => regionsOverlap(one, range)) || this.#shared.clearedRanges.isDropping(range)
+  }
 
   begin(peer: Peer, work: Message): void {
     const { snapshot } = work

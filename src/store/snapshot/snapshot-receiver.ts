@@ -85,7 +85,7 @@ export class SnapshotReceiver implements Pick<StoreApi['snapshots'], 'begin' | '
     const sinceMs = this.#shared.env.clock.monotonicMs() - storeLimits.snapshotClaimMs
     return [...this.#incoming.values()].find(({ region, touchedAtMs }) =>
       region.regionId !== wanted.regionId && region.epoch.version < wanted.epoch.version && touchedAtMs > sinceMs
-      && regionsOverlap(region, { ...wanted, peers: [] }))?.region
+      && regionsOverlap(region, wanted))?.region
   }
 
   #bytesToCome(): number {
