@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
-import { appendFileSync, createReadStream, mkdirSync, writeFileSync } from 'node:fs'
+import { appendFileSync, createReadStream, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
 import { installTidb } from '#scripts/install/tidb.mjs'
-import type { ProcessCluster } from '../../../../src/verify/process-cluster.js'
-import { patienceMs, waitFor } from '../../../../src/verify/waiting.js'
-import { killAndRestart } from '../faults.js'
+import { untilWhole } from '../../../e2e/kit.js'
+import { killAndRestart, metricOf, whileStaging } from '../faults.js'
 import { connectSql, rows, Testbed } from '../kit.js'
 import type { Row, Sql } from '../kit.js'
 import type { Check } from '../main.js'
@@ -29,13 +29,6 @@ async function checkTable(sql: Sql, table: string, count: number): Promise<void>
   await sql.query(`admin check table ${table}`)
 }
 
-async function metricOf({ stores }: ProcessCluster, name: string): Promise<number[]> {
-  return await Promise.all(stores.map(async ({ statusAddress }) => {
-    const page = await (await fetch(`http://${statusAddress}/metrics`)).text()
-    return Number(new RegExp(`^karst_${name}\\S* (\\S+)$`, 'm').exec(page)?.[1] ?? Number.NaN)
-  }))
-}
-
 async function timed(sql: Sql, statement: string): Promise<number> {
   const startedMs = performance.now()
   await sql.query(statement)
@@ -43,38 +36,52 @@ async function timed(sql: Sql, statement: string): Promise<number> {
 }
 
 /** @param settings  for `[tikv-importer]` and later sections */
-async function lightning(testbed: Testbed, source: string, settings: string): Promise<void> {
+async function lightning(testbed: Testbed, source: string, settings: string, signal?: AbortSignal): Promise<void> {
   const [config, tidb] = [`${source}.toml`, testbed.servers[0]!]
   writeFileSync(config, `[lightning]\nfile = "${source}.log"\n[mydumper]\ndata-source-dir = "${source}"\n[mydumper.csv]\nheader = false
     [checkpoint]\ndsn = "${source}.checkpoint"\n[tidb]\nhost = "127.0.0.1"\nport = ${tidb.port}\nuser = "root"\nstatus-port = ${tidb.statusPort}
     pd-addr = "${testbed.cluster!.pdAddresses[0]}"\n[tikv-importer]\nbackend = "local"\nsorted-kv-dir = "${source}.sorted"\n${settings}\n`)
-  await runProgram(await installTidb('tidb-lightning'), ['--config', config], { cwd: testbed.folder, quiet: true })
+  await runProgram(await installTidb('tidb-lightning'), ['--config', config], { cwd: testbed.folder, quiet: true, signal })
 }
 
 async function checkLightning(testbed: Testbed, sql: Sql, count: number): Promise<void> {
   const cluster = testbed.cluster!
-  const [whole, twice] = ['whole', 'twice'].map(name => join(testbed.folder, name)) as [string, string]
-  for (const folder of [whole, twice]) mkdirSync(folder)
-  await sql.query(`create table whole ${columns}; create table twice (id int primary key, u int, unique key (u))`)
-  writeRows(join(whole, 'test.whole.csv'), count)
-  await waitFor('earlier files to be removed', patienceMs, async () => (await metricOf(cluster, 'ingest_staged_files')).every(n => n === 0) || undefined)
-  let isOver = false
-  const run = lightning(testbed, whole, `store-write-bwlimit = "${count * 25}B"\nsend-kv-size = "16K"`).finally(() => { isOver = true })
-  await Promise.all([run, (async () => {
-    await waitFor('a staged file', 10 * patienceMs, async () => isOver || (await metricOf(cluster, 'ingest_staged_files'))[0]! > 0 || undefined, 100)
-    assert.ok(!isOver, 'Lightning ended before a store was killed')
-    await killAndRestart(cluster, cluster.stores[0]!)
-  })()])
+  const killStore = (): Promise<void> => killAndRestart(cluster, cluster.stores[0]!)
+  const sourceOf = async (table: string, definition: string, write: (path: string) => void): Promise<string> => {
+    const folder = join(testbed.folder, table)
+    mkdirSync(folder)
+    write(join(folder, `test.${table}.csv`))
+    await sql.query(`create table ${table} ${definition}`)
+    return folder
+  }
+  const slowly = `store-write-bwlimit = "${count * 25}B"\nsend-kv-size = "16K"`
+  const whole = await sourceOf('whole', columns, path => { writeRows(path, count) })
+  await whileStaging(cluster, () => lightning(testbed, whole, slowly), killStore)
   await checkTable(sql, 'whole', count)
 
-  writeFileSync(join(twice, 'test.twice.csv'), '1,10\n2,20\n2,21\n3,10\n4,40\n')
-  await lightning(testbed, twice, '[conflict]\nstrategy = "replace"')
+  const [resumed, killer] = [await sourceOf('resumed', columns, path => { writeRows(path, count) }), new AbortController()]
+  await whileStaging(cluster, () => assert.rejects(lightning(testbed, resumed, slowly, killer.signal), /SIGKILL/), async () => {
+    await Promise.all([killStore(), sleep(1_000).then(() => { killer.abort() })])
+  })
+  await untilWhole(cluster, testbed.connection!)
+  await lightning(testbed, resumed, '')
+  assert.match(readFileSync(`${resumed}.log`, 'utf8'), /reusing engines and files info from checkpoint/)
+  await checkTable(sql, 'resumed', count)
+
+  const withDuplicates = (table: string): Promise<string> =>
+    sourceOf(table, '(id int primary key, u int, unique key (u))', path => { writeFileSync(path, '1,10\n2,20\n2,21\n3,10\n4,40\n') })
+  await lightning(testbed, await withDuplicates('twice'), '[conflict]\nstrategy = "replace"')
   await sql.query('admin check table twice')
   assert.deepEqual(await rows(sql, 'select count(*), sum(id = 2), sum(u = 10), sum(id = 4) from twice'), [['3', '1', '1', '1']])
+
+  // Only the stores can find a conflict with a row that the table already has.
+  const clash = await sourceOf('clash', '(id int primary key, u int)', path => { writeFileSync(path, '1,10\n7,70\n') })
+  await sql.query('insert into clash values (7, 71)')
+  await assert.rejects(lightning(testbed, clash, 'parallel-import = true\n[conflict]\nstrategy = "error"'), /found data conflict records.*'7'/)
 }
 
 export const check: Check = {
-  about: 'IMPORT INTO against LOAD DATA; Lightning under a store kill, and with duplicates [--rows 20000] [--no-lightning]',
+  about: 'IMPORT INTO against LOAD DATA; it and Lightning under a store kill, resumed, and with duplicates [--rows 20000] [--no-lightning]',
   run: args => Testbed.run(async testbed => {
     const { values } = parseArgs({ args, options: { rows: { type: 'string' }, 'no-lightning': { type: 'boolean' } } })
     const count = Number(values.rows ?? 20_000)
@@ -82,7 +89,7 @@ export const check: Check = {
     const sql = await connectSql(await testbed.startTidb())
     const [file, duplicates] = [join(testbed.folder, 'rows.csv'), join(testbed.folder, 'duplicates.csv')]
     writeRows(file, count)
-    await sql.query(['imported', 'loaded', 'refused'].map(table => `create table ${table} ${columns}`).join(';'))
+    await sql.query(['imported', 'loaded', 'refused', 'killed'].map(table => `create table ${table} ${columns}`).join(';'))
     const importSeconds = await timed(sql, `import into imported from '${file}'`)
     await checkTable(sql, 'imported', count)
     assert.ok((await metricOf(testbed.cluster!, 'ingests_total')).every(ingests => ingests > 0), 'every store has ingested files')
@@ -94,7 +101,13 @@ export const check: Check = {
     console.log(`# ${count} rows: IMPORT INTO ${importSeconds.toFixed(1)} s, LOAD DATA ${loadSeconds.toFixed(1)} s`)
     writeFileSync(duplicates, '1,1,a\n1,2,b\n')
     await assert.rejects(sql.query(`import into refused from '${duplicates}'`), /duplicate|checksum mismatch/i)
-    if (values['no-lightning'] !== true) await checkLightning(testbed, sql, count)
+    if (values['no-lightning'] !== true) {
+      const cluster = testbed.cluster!
+      await whileStaging(cluster, () => sql.query(`import into killed from '${file}' with max_write_speed = '${count * 25}'`),
+        () => killAndRestart(cluster, cluster.stores[0]!))
+      await checkTable(sql, 'killed', count)
+      await checkLightning(testbed, sql, count)
+    }
     sql.destroy()
   }),
 }
