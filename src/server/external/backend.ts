@@ -1,7 +1,4 @@
-/**
- * Consumes the chunks of a file. A chunk is valid only until the next one is requested. The function is called again, from the start of
- * the file, after a broken connection.
- */
+/** Consumes the chunks of a file. It is called again, from the start of the file, after a broken connection. */
 export type Consumer = (chunks: AsyncIterable<Buffer>) => Promise<void>
 
 /** One kind of external storage. Names have been validated. Methods reject with ExternalStorageError, or with the consumer's error. */

@@ -128,9 +128,7 @@ async function replaceFile(target: string, bytes: Uint8Array, signal: AbortSigna
 async function* chunksOf(file: FileHandle, shown: string): AsyncIterable<Buffer> {
   try {
     if (!(await file.stat()).isFile()) throw new ExternalStorageError('invalid', `cannot read ${shown}: it is not a regular file`)
-    // One buffer for all chunks: a new one for each would cost a page fault for every 4 KiB, and frequent full garbage collections.
-    const buffer = Buffer.allocUnsafeSlow(chunkBytes)
-    for (let bytes; (bytes = (await file.read(buffer, 0, chunkBytes)).bytesRead) > 0;) yield buffer.subarray(0, bytes)
+    yield* file.createReadStream({ autoClose: false, highWaterMark: chunkBytes })
   } catch (error) {
     throw failure('read', shown, error)
   }

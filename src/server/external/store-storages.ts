@@ -102,7 +102,7 @@ class CheckedStorage implements ExternalStorage {
     const parts: Buffer[] = []
     await this.#backend.stream(checked(name), async chunks => {
       parts.length = 0
-      for await (const chunk of this.#limited(name, chunks, { signal, bytesMax })) parts.push(Buffer.from(chunk))
+      for await (const chunk of this.#limited(name, chunks, { signal, bytesMax })) parts.push(chunk)
     }, signal)
     return Buffer.concat(parts)
   }
