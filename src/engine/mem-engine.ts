@@ -348,7 +348,10 @@ export class MemEngine implements Engine {
 
   damages(): readonly EngineDamage[] { return [] }
   dropFiles(): void {}
-  dropFilesLater(_start: Uint8Array, _end: Uint8Array, done: StageDone): void { this.#later(this.#options.defer, () => { done(undefined) }) }
+
+  dropFilesLater(_start: Uint8Array, _end: Uint8Array, done: StageDone): void {
+    this.#later(this.#options.defer, () => { done(undefined) })
+  }
 
   close(): Promise<void> {
     if (!this.#closed) {

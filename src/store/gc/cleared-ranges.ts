@@ -1,7 +1,14 @@
+import type { Env } from '../../common/env.js'
+import type { RegionId } from '../../common/ids.js'
 import { regionsOverlap } from '../../common/region.js'
 import type { Region } from '../../common/region.js'
+import type { Engine } from '../../engine/api.js'
 import { BatchWriter } from '../../engine/batch-writer.js'
-import type { StoreShared } from '../shared.js'
+import type { Applier } from '../apply/applier.js'
+import type { Flushes } from '../apply/flushes.js'
+import type { Peer } from '../peer/peer.js'
+import type { Pins } from '../read/pins.js'
+import type { RegionTable } from '../region-table.js'
 import { dataFamilies } from '../split/region-size.js'
 
 /** A range below this fraction of the split size is left to the engine's own compactions. */
@@ -13,6 +20,18 @@ type Range = Pick<Region, 'startKey' | 'endKey'>
 
 interface Cleared extends Range { readonly bytes: number }
 
+interface Holder {
+  readonly env: Env
+  readonly config: { readonly regionSplitBytes: number }
+  readonly engine: Engine
+  readonly applier: Applier
+  readonly flushes: Flushes
+  readonly table: RegionTable
+  readonly pins: Pins
+  readonly peers: ReadonlyMap<RegionId, Peer>
+  guarded(run: () => void): void
+}
+
 /**
  * Reclaims the space of ranges that a replica has left or a snapshot replaces. Without new writes, the engine would never compact them.
  *
@@ -22,26 +41,27 @@ interface Cleared extends Range { readonly bytes: number }
  * waits if the drop has freed most of the space. Nothing here survives a restart.
  */
 export class ClearedRanges {
-  readonly #shared: StoreShared
+  readonly #holder: Holder
   readonly #cleared: Cleared[] = []
   readonly #dropping = new Set<Range>()
   #compactions: { readonly range: Range; readonly dueRun: number }[] = []
   #runs = 0
 
-  constructor(shared: StoreShared) { this.#shared = shared }
+  constructor(holder: Holder) { this.#holder = holder }
 
   /** Call it before the range's tombstone is submitted. */
   onClearing(range: Range): void {
     if (this.#dropping.has(range)) return
     const bytes = this.#bytesOf(range)
-    if (bytes >= this.#shared.config.regionSplitBytes / splitShare) this.#cleared.push({ startKey: range.startKey, endKey: range.endKey, bytes })
+    const { startKey, endKey } = range
+    if (bytes >= this.#holder.config.regionSplitBytes / splitShare) this.#cleared.push({ startKey, endKey, bytes })
   }
 
   /** While this is true, no replica may be created in the range. */
   isDropping(range: Range): boolean { return [...this.#dropping].some(one => regionsOverlap(one, range)) }
 
   run(): void {
-    const { engine, flushes } = this.#shared
+    const { engine, flushes } = this.#holder
     this.#runs++
     this.#compactions = this.#compactions.filter(({ range, dueRun }) =>
       dueRun > this.#runs || !dataFamilies.every(cf => engine.compact(cf, range.startKey, range.endKey)))
@@ -51,22 +71,22 @@ export class ClearedRanges {
   }
 
   #bytesOf({ startKey, endKey }: Range): number {
-    return dataFamilies.reduce<number>((sum, cf) => sum + this.#shared.engine.approximateBytes(cf, startKey, endKey), 0)
+    return dataFamilies.reduce<number>((sum, cf) => sum + this.#holder.engine.approximateBytes(cf, startKey, endKey), 0)
   }
 
-  #isFree(range: Range): boolean {
-    const { table, pins, peers } = this.#shared
-    if (table.overlapping(range.startKey, range.endKey).length > 0 || pins.isHeld({ start: range.startKey, end: range.endKey })) return false
+  #isFree({ startKey: start, endKey: end }: Range): boolean {
+    const { table, pins, peers } = this.#holder
+    if (table.overlapping(start, end).length > 0 || pins.isHeld({ start, end })) return false
     // A snapshot may extend an existing replica, and the table has its new range only after the installation.
     return ![...peers.values()].some(peer => peer.region !== undefined && (peer.isInstalling || peer.node.pendingSnapshotIndex > 0))
   }
 
   #drop(range: Cleared): void {
-    const { engine, applier, env } = this.#shared
+    const { engine, applier, env } = this.#holder
     if (!this.#isFree(range)) return void this.#compactions.push({ range, dueRun: this.#runs })
     this.#dropping.add(range)
     engine.dropFilesLater(range.startKey, range.endKey, error => {
-      this.#shared.guarded(() => {
+      this.#holder.guarded(() => {
         if (error !== undefined) env.log('warn', 'store.files-not-dropped', { reason: error.message })
         // The tombstone may have been in a dropped file, and the files at the range's edges still hold rows.
         const writer = new BatchWriter()
