@@ -143,7 +143,7 @@ export const storeLimits = {
   snapshotWindow: 4,
   /** Chunks per snapshot that may wait for the receiver's disk: one window, plus those left by broken streams. */
   snapshotUnwrittenMax: 16,
-  /** The pause before an ingest is retried on a full disk. */
+  /** The pause before an ingest is retried on a full disk, or while compaction is behind. */
   ingestRetryMs: 500,
   /** The minimum interval between engine flushes whose only purpose is to free the logs of destroyed replicas. */
   flushRestMs: 5_000,

@@ -1,6 +1,6 @@
 import { assert } from '../../common/assert.js'
 import type { LogIndex } from '../../common/ids.js'
-import { regionsOverlap } from '../../common/region.js'
+import { regionsOverlap, votes } from '../../common/region.js'
 import type { Region } from '../../common/region.js'
 import { Cf, LogStateKind } from '../../engine/api.js'
 import { BatchWriter } from '../../engine/batch-writer.js'
@@ -10,6 +10,7 @@ import { storeLimits } from '../config.js'
 import type { MergeFacts } from '../merge/merge-records.js'
 import type { Peer } from '../peer/peer.js'
 import type { StoreShared } from '../shared.js'
+import { backlogLimits } from '../write/compaction-backlog.js'
 import type { ArrivedSnapshot, SnapshotReceiver } from './snapshot-receiver.js'
 import { applyKey, decodeSnapshotData, encodeApplyState, encodeLogRecord } from '../apply/state-records.js'
 
@@ -49,6 +50,7 @@ export class SnapshotInstaller {
   readonly #receiver: SnapshotReceiver
   readonly #events: InstallEvents
   #isWiping = false
+  #ingesting = 0
   /** Ranges whose rows are about to be deleted, even if the region table no longer lists them. */
   readonly #clearing = new Set<Region>()
 
@@ -117,7 +119,7 @@ export class SnapshotInstaller {
   #makeRoom(install: Install, [cf, ...others]: readonly Cf[] = rowFamilies): void {
     const { engine, flushes } = this.#shared
     if (this.#ownOf(install.peer).length > 0 || flushes.isClearingUnflushed) return this.#clear(install)
-    if (cf === undefined) return this.#ingest(install)
+    if (cf === undefined) return this.#awaitCompaction(install)
     const { startKey: start, endKey: end } = install.rows.region
     const pending = engine.scanLater({ cf, start, end, rowsMax: 1, bytesMax: 1, valueTailBytes: 0, isOnce: true }, found => {
       this.#shared.guarded(() => {
@@ -141,17 +143,31 @@ export class SnapshotInstaller {
     for (const { regionId } of peer.absorbed) deleteRecords(writer, regionId)
     applier.write(writer.finish(), () => {
       env.failpoint('store.snapshot-cleared')
-      flushes.now(() => { this.#ingest(install) })
+      flushes.now(() => { this.#awaitCompaction(install) })
     })
   }
 
   #ownOf(peer: Peer): Region[] { return [peer, ...peer.absorbed].flatMap(({ region }) => region ?? []) }
 
+  /** Snapshots that began while compaction kept up may end together, after it has fallen behind. Their files would stop all writes. */
+  #awaitCompaction(install: Install, waitedMs = 0): void {
+    const { peer: { peerId }, rows: { bytes, region } } = install
+    const { backlog, engine } = this.#shared
+    const { bytesMin, voterMsMax, learnerMsMax } = backlogLimits.ingestWait
+    const isVoter = region.peers.some(one => one.peerId === peerId && votes(one))
+    if (bytes < bytesMin || waitedMs >= (isVoter ? voterMsMax : learnerMsMax)) return this.#ingest(install)
+    backlog.update(engine.stats())
+    if (!backlog.isBehind && this.#ingesting === 0) return this.#ingest(install)
+    this.#shared.later(storeLimits.ingestRetryMs, () => { this.#awaitCompaction(install, waitedMs + storeLimits.ingestRetryMs) })
+  }
+
   /** Raft has accepted the snapshot, so this cannot be undone: a full disk is retried, and any other failure stops the store. */
   #ingest(install: Install): void {
     const { env, flushes } = this.#shared
     env.failpoint('store.snapshot-vacant')
+    this.#ingesting++
     install.rows.staged.ingest(error => {
+      this.#ingesting--
       this.#shared.guarded(() => {
         if (error?.code === 'noSpace') return this.#shared.later(storeLimits.ingestRetryMs, () => { this.#ingest(install) })
         if (error !== undefined) throw error

@@ -16,6 +16,7 @@ type Refusal = (bytes: number, envelope?: RaftEnvelope) => ServerError | undefin
 export interface ArrivedSnapshot {
   readonly region: Region
   readonly staged: StagedRows
+  readonly bytes: number
 }
 
 interface Incoming extends ArrivedSnapshot {

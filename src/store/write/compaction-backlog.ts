@@ -19,6 +19,8 @@ export const backlogLimits = {
   pauseMsMax: 500,
   /** A region may need its snapshot to regain a quorum, so a store that stays behind still takes one at this interval. */
   snapshotGapMs: 10_000,
+  /** A snapshot of this size may add many files to level 0, so its ingest waits for compaction. A voter may be needed, and waits less. */
+  ingestWait: { bytesMin: 4 << 20, voterMsMax: 10_000, learnerMsMax: 300_000 },
 } as const
 
 interface Ports<Peer> {

@@ -91,3 +91,53 @@ t.test('a store that is behind takes one snapshot in ten seconds, and the rest o
   t.equal(received(), ids.length)
   t.end()
 })
+
+/** Store 4 gets a snapshot of 5 MiB, and falls behind during the transfer. */
+function fallsBehindDuringSnapshot(): { stores: Stores; isInstalled: () => boolean } {
+  const stores = new Stores(4)
+  for (const key of names('k', 80)) stores.mustPut(key, value)
+  const engine = stores.on(4).engine!
+  stores.onChunk = chunk => {
+    engine.stats = () => ({ ...Object.getPrototypeOf(engine).stats.call(engine), level0Files: 17 })
+    return chunk
+  }
+  stores.addLearner(1, 4)
+  stores.must('the snapshot', () => stores.figure('snapshots_received_total') > 0)
+  return { stores, isInstalled: () => stores.row(stores.on(4), 'k079') === value }
+}
+
+t.test('a large snapshot of a learner is ingested once compaction has caught up', t => {
+  const { stores, isInstalled } = fallsBehindDuringSnapshot()
+  stores.world.runFor(60_000)
+  t.notOk(isInstalled())
+  stores.mustPut('meanwhile', 'v')
+  report(stores, stores.on(4), {})
+  t.ok(isInstalled())
+  stores.mustAgree(t)
+  t.end()
+})
+
+t.test('or after five minutes', t => {
+  const { stores, isInstalled } = fallsBehindDuringSnapshot()
+  stores.world.runFor(290_000)
+  t.notOk(isInstalled())
+  stores.world.runFor(20_000)
+  t.ok(isInstalled())
+  t.end()
+})
+
+t.test('that of a voter waits for ten seconds', t => {
+  const stores = new Stores(3, { logGcCountLimit: 10 })
+  stores.kill(stores.on(3))
+  for (const key of names('k', 80)) stores.mustPut(key, value)
+  stores.world.runFor(30_000)
+  stores.restart(3)
+  const engine = stores.on(3).engine!
+  engine.stats = () => ({ ...Object.getPrototypeOf(engine).stats.call(engine), level0Files: 17 })
+  stores.must('the snapshot', () => stores.figure('snapshots_received_total') > 0)
+  stores.world.runFor(9_000)
+  t.equal(stores.row(stores.on(3), 'k079'), undefined)
+  stores.world.runFor(2_000)
+  t.equal(stores.row(stores.on(3), 'k079'), value)
+  t.end()
+})
