@@ -7,8 +7,7 @@ import { err, ok } from '../common/result.js'
 import { BatchOp, Cf, wholeValue } from './api.js'
 import type {
   Engine, EngineDamage, EngineSnapshot, EngineStats, ExpiryEstimate, Hot, PendingRead, ReadDone, ScanOptions, ScanPage, StagedRows,
-  StageDone,
-  ValuesPage, VersionGarbage,
+  StageDone, ValuesPage, VersionGarbage,
 } from './api.js'
 import { isBatch, readBatch } from './batch-writer.js'
 import type { BatchRecord } from './batch-writer.js'

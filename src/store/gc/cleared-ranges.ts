@@ -37,12 +37,14 @@ interface Holder {
  *
  *   tombstone is durable ─► drop the files inside the range ─► write the tombstone again ─► compact what is left
  *
- * Dropping files costs no I/O. A compaction also rewrites the neighbouring rows on every level, several times the range's size, so it
+ * A drop rewrites nothing. A compaction also rewrites the neighbouring rows on every level, several times the range's size, so it
  * waits if the drop has freed most of the space. Nothing here survives a restart.
  */
 export class ClearedRanges {
   readonly #holder: Holder
   readonly #cleared: Cleared[] = []
+  /** The ranges that wait for a flush, without those that were cleared again meanwhile: that flush may not cover the second removal. */
+  readonly #flushing = new Set<Range>()
   readonly #dropping = new Set<Range>()
   #compactions: { readonly range: Range; readonly dueRun: number }[] = []
   #runs = 0
@@ -52,6 +54,7 @@ export class ClearedRanges {
   /** Call it before the range's tombstone is submitted. */
   onClearing(range: Range): void {
     if (this.#dropping.has(range)) return
+    for (const one of this.#flushing) if (regionsOverlap(one, range)) this.#flushing.delete(one)
     const bytes = this.#bytesOf(range)
     const { startKey, endKey } = range
     if (bytes >= this.#holder.config.regionSplitBytes / splitShare) this.#cleared.push({ startKey, endKey, bytes })
@@ -66,6 +69,7 @@ export class ClearedRanges {
     this.#compactions = this.#compactions.filter(({ range, dueRun }) =>
       dueRun > this.#runs || !dataFamilies.every(cf => engine.compact(cf, range.startKey, range.endKey)))
     const cleared = this.#cleared.splice(0)
+    for (const range of cleared) this.#flushing.add(range)
     // A drop is durable at once, so the removal of the replica must be durable first.
     if (cleared.length > 0) flushes.soon(() => { for (const range of cleared) this.#drop(range) })
   }
@@ -83,7 +87,7 @@ export class ClearedRanges {
 
   #drop(range: Cleared): void {
     const { engine, applier, env } = this.#holder
-    if (!this.#isFree(range)) return void this.#compactions.push({ range, dueRun: this.#runs })
+    if (!this.#flushing.delete(range) || !this.#isFree(range)) return void this.#compactions.push({ range, dueRun: this.#runs })
     this.#dropping.add(range)
     engine.dropFilesLater(range.startKey, range.endKey, error => {
       this.#holder.guarded(() => {

@@ -6,6 +6,8 @@ import { Cf } from '../../../src/engine/api.js'
 import type { StageDone } from '../../../src/engine/api.js'
 import { BatchWriter } from '../../../src/engine/batch-writer.js'
 import { openRocksEngine } from '../../../src/engine/rocks-engine.js'
+import { ClearedRanges } from '../../../src/store/gc/cleared-ranges.js'
+import { RegionTable } from '../../../src/store/region-table.js'
 import { waitFor } from '../../../src/verify/waiting.js'
 import { flushed, ingested, key, submitted, temporaryFolder } from '../../engine/helpers.js'
 import { Stores } from '../situation-kit.js'
@@ -77,6 +79,26 @@ t.test('the range of a replica that a snapshot replaces is compacted, and never 
   stores.addLearner(1, 3)
   stores.must('the snapshot', () => compactions().length > 0)
   t.same([drops(), stores.row(stores.on(3), 'x')], [[], large])
+  t.end()
+})
+
+t.test('a range that is cleared again during the flush is dropped only after the next one', t => {
+  const { stores } = twoRegions()
+  const engine = stores.on(3).engine!
+  const drops = t.capture(engine, 'dropFilesLater')
+  const waiting: (() => void)[] = []
+  const ranges = new ClearedRanges({
+    engine, config: { regionSplitBytes: 1 << 20 }, flushes: { soon: (done: () => void) => waiting.push(done) }, table: new RegionTable(),
+    pins: { isHeld: () => false }, peers: new Map(),
+  } as unknown as ConstructorParameters<typeof ClearedRanges>[0])
+  for (let count = 0; count < 2; count++) {
+    ranges.onClearing(stores.region(1))
+    ranges.run()
+  }
+  waiting[0]!()
+  t.equal(drops().length, 0)
+  waiting[1]!()
+  t.equal(drops().length, 1)
   t.end()
 })
 
