@@ -11,12 +11,6 @@ const plainRules = {
   '@typescript-eslint/no-unused-vars': ['error', { argsIgnorePattern: '^_', varsIgnorePattern: '^_', caughtErrorsIgnorePattern: '^_' }],
 }
 
-const typescriptRules = {
-  ...plainRules,
-  '@typescript-eslint/no-explicit-any': 'error',
-  '@typescript-eslint/consistent-type-imports': 'error',
-}
-
 export default tseslint.config(
   { ignores: ['dist/**', 'build/**', 'node_modules/**', 'entry/built/**', 'entry/generated/**', ...exempt] },
   {
@@ -27,16 +21,18 @@ export default tseslint.config(
     rules: plainRules,
   },
   {
-    files: ['src/**/*.{ts,tsx}', 'bench/**/*.ts'],
+    files: ['src/**/*.{ts,tsx}', 'test/**/*.ts', 'bench/**/*.ts'],
     ignores: ['src/wire/generated/**'],
     plugins: { '@typescript-eslint': tseslint.plugin },
     languageOptions: { parser: tseslint.parser, parserOptions: { project: './tsconfig.json' } },
     linterOptions: { reportUnusedDisableDirectives: 'error' },
     rules: {
-      ...typescriptRules,
+      ...plainRules,
+      '@typescript-eslint/no-explicit-any': 'error',
       '@typescript-eslint/no-floating-promises': 'error',
       '@typescript-eslint/no-misused-promises': ['error', { checksVoidReturn: false }],
       '@typescript-eslint/switch-exhaustiveness-check': ['error', { considerDefaultExhaustiveForUnions: true }],
+      '@typescript-eslint/consistent-type-imports': 'error',
     },
   },
   {
@@ -51,11 +47,8 @@ export default tseslint.config(
     linterOptions: { reportUnusedDisableDirectives: 'off' },
   },
   {
-    // Tests are linted without type information, which would type-check them a second time, with the slower compiler.
+    // tap waits for its own subtests; a top-level t.test(...) needs no await.
     files: ['test/**/*.ts'],
-    plugins: { '@typescript-eslint': tseslint.plugin },
-    languageOptions: { parser: tseslint.parser },
-    linterOptions: { reportUnusedDisableDirectives: 'error' },
-    rules: typescriptRules,
+    rules: { '@typescript-eslint/no-floating-promises': 'off' },
   },
 )
