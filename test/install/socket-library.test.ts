@@ -1,5 +1,7 @@
 /** The order in which WebSocket server libraries are tried, and how a fallback is reported. */
-import { cpSync, mkdirSync, symlinkSync } from 'node:fs'
+import { once } from 'node:events'
+import { cpSync, mkdirSync, statSync, symlinkSync } from 'node:fs'
+import { createServer } from 'node:net'
 import { join } from 'node:path'
 import t from 'tap'
 import { manifest, packageRoot } from '#package'
@@ -24,6 +26,17 @@ t.test('the official package comes first, although npm nests the pinned one clos
     symlinkSync(join(packageRoot, 'node_modules/uWebSockets.js'), join(project, 'node_modules/karst/node_modules/uWebSockets.js'))
     t.match(loadUws(join(project, 'node_modules/karst')), { library: 'uWebSockets.js', fallback: false, reason })
   }
+})
+
+t.test('a symbolic link does not load the binary a second time, also after a stat of a socket', hasPinned, async t => {
+  const project = temporaryFolder(t)
+  symlinkSync(join(packageRoot, 'node_modules'), join(project, 'node_modules'))
+  const server = createServer().listen(join(project, 'socket'))
+  t.teardown(() => { server.close() })
+  await once(server, 'listening')
+  const { uws } = loadUws(packageRoot)
+  statSync(join(project, 'socket'))
+  t.ok(loadUws(project).uws === uws)
 })
 
 t.test('ws is the last resort, and the reason names every build that failed', async t => {

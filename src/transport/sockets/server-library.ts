@@ -1,5 +1,5 @@
 /** Chooses the WebSocket server library: the official uWebSockets.js if the user installed it, then the pinned build, then `ws`. */
-import { existsSync, readFileSync } from 'node:fs'
+import { existsSync, readFileSync, realpathSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import { installRoot } from '#package'
@@ -42,7 +42,8 @@ export function loadUws(root: string): SocketLibrary {
         const path = build === 'official' ? folder
           : join(folder, `binaries/uws_${process.platform}_${process.arch}_${process.versions.modules}.node`)
         if (!existsSync(path)) throw new Error(`no binary for Node ${process.versions.node} on ${process.platform} ${process.arch}`)
-        const uws = require(path) as Uws
+        // Node's own resolution skips symbolic links after a stat of a socket. A binary that is loaded twice crashes at exit.
+        const uws = require(realpathSync.native(path)) as Uws
         if (typeof uws.App !== 'function') throw new Error('it exports no App')
         return { library: packageName, fallback: false, reason: [`${build} build ${version}`, ...failures].join('; '), uws }
       } catch (error) {
