@@ -53,6 +53,8 @@ export class Seaweed {
       await this.client.send(new CreateBucketCommand({ Bucket: 'backups' })).catch(() => undefined)
       return await this.client.send(new PutObjectCommand({ Bucket: 'backups', Key: 'ready', Body: randomBytes(1 << 20) })).catch(() => undefined)
     }, 500)
+    // SeaweedFS 4.18 can take 20 s for its next write.
+    await this.client.send(new PutObjectCommand({ Bucket: 'backups', Key: 'ready', Body: randomBytes(2) }))
   }
 
   async kill(): Promise<void> { if (this.#server?.kill('SIGKILL') === true) await once(this.#server, 'exit') }
