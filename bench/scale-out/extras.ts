@@ -14,8 +14,8 @@ export interface IdleCost {
   readonly cpuPercent: number
 }
 
-/** A new store sends frequent heartbeats for five seconds, and its regions hibernate after five. */
-const idle = { waitSeconds: 8, seconds: 10 }
+/** A new store sends frequent heartbeats, its regions hibernate, and V8 collects the garbage of its start. */
+const idle = { waitSeconds: 25, seconds: 15 }
 
 export async function idleCost({ storePids }: NodeCluster, signal: AbortSignal): Promise<IdleCost> {
   await sleep(1_000 * idle.waitSeconds, undefined, { signal })

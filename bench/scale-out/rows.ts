@@ -9,15 +9,15 @@ export interface Row {
   readonly required: number
   /** For each store of the cluster. */
   readonly inFlight: number
-  /** The default of `--warm-up`. */
+  /** The default of `--warm-up`. V8 needs tens of CPU seconds for each store, and a store that still compiles delays all clients. */
   readonly warmUpSeconds: number
 }
 
 /** In the order in which they run. Gets read the keys of the puts. */
 export const rows: readonly Row[] = [
-  { name: 'put', about: 'raw puts', required: 3, inFlight: 128, warmUpSeconds: 30 },
-  { name: 'get', about: 'raw gets', required: 3.4, inFlight: 256, warmUpSeconds: 8 },
-  { name: 'txn', about: 'transactions of 2 keys', required: 2.6, inFlight: 32, warmUpSeconds: 45 },
+  { name: 'put', about: 'raw puts', required: 3, inFlight: 128, warmUpSeconds: 90 },
+  { name: 'get', about: 'raw gets', required: 3.4, inFlight: 256, warmUpSeconds: 20 },
+  { name: 'txn', about: 'transactions of 2 keys', required: 2.6, inFlight: 32, warmUpSeconds: 210 },
 ]
 
 /** `add-node` runs only four stores, so each gets this multiple of the cap. */

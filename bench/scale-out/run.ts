@@ -19,7 +19,7 @@ const storesPerNode = { small: 1, large: 4 }
 const uncappedCoresMin = 40
 const shareOfMachine = 0.035
 /** `records` is for each store. */
-const defaults = { seconds: 6, rounds: 5, records: 4_000 }
+const defaults = { seconds: 14, rounds: 5, records: 4_000 }
 /** A store that runs code for the first time has this multiple of its cap. Compiling takes seconds of CPU time, and would stall it. */
 const coldCapFactor = 4
 const coldSecondsMax = 40
