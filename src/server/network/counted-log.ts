@@ -1,20 +1,24 @@
 import type { Env, LogFields } from '../../common/env.js'
 
-const linesPerSecond = 10
+/** Lines in one second. Beyond the first limit only new causes are logged, so that a client that retries cannot hide another's failure. */
+const linesMax = { repeated: 10, all: 20 }
 
 /** A rate-limited log for an event that clients can trigger at will. `count` includes the events that were not logged. */
 export class CountedLog {
   count = 0
   #sinceMs = -Infinity
-  #lines = 0
+  /** The fields of this second's lines, without their addresses. */
+  #causes: string[] = []
   #skipped = 0
 
-  constructor(readonly log: Env['log'], readonly event: string) {}
+  constructor(readonly log: Env['log'], readonly event: string, readonly nowMs = (): number => performance.now()) {}
 
   add(fields: LogFields): void {
     this.count++
-    if (performance.now() - this.#sinceMs >= 1_000) [this.#sinceMs, this.#lines] = [performance.now(), 0]
-    if (++this.#lines > linesPerSecond) return void this.#skipped++
+    if (this.nowMs() - this.#sinceMs >= 1_000) [this.#sinceMs, this.#causes] = [this.nowMs(), []]
+    const cause = Object.values({ ...fields, remote: '' }).join()
+    if (this.#causes.length >= (this.#causes.includes(cause) ? linesMax.repeated : linesMax.all)) return void this.#skipped++
+    this.#causes.push(cause)
     this.log('warn', this.event, this.#skipped === 0 ? fields : { ...fields, skipped: this.#skipped })
     this.#skipped = 0
   }
