@@ -28,7 +28,7 @@ export interface StoredFile {
   /** The SHA-256 of the file's contents, after which the file is named. */
   readonly sha256: string
   readonly storedBytes: number
-  /** Absent: gzip, written by the command. */
+  /** The file's format. If absent, it is a gzip file that the command wrote. */
   readonly format?: 'sst'
 }
 
@@ -92,7 +92,7 @@ export async function writeDocument(storage: BackupStorage, path: string, conten
   await storage.write(path, Buffer.from(JSON.stringify({ ...checked, sha256: sha256(JSON.stringify(checked)) })))
 }
 
-/** undefined: there is no such file. @throws BackupError */
+/** Reads a JSON file of a backup. @returns undefined if there is no such file @throws BackupError */
 export async function readDocument<Content extends Document>(storage: BackupStorage, path: string): Promise<Content | undefined> {
   const bytes = await storage.read(path)
   if (bytes === undefined) return undefined
@@ -112,7 +112,7 @@ export class BackupFolder {
 
   writeDocument(path: string, content: Document): Promise<void> { return writeDocument(this.storage, `${this.name}/${path}`, content) }
 
-  /** undefined: there is no such file. @throws BackupError */
+  /** Reads a JSON file of the backup. @returns undefined if there is no such file @throws BackupError */
   readDocument<Content extends Document>(path: string): Promise<Content | undefined> {
     return readDocument<Content>(this.storage, `${this.name}/${path}`)
   }

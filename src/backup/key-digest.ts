@@ -5,7 +5,7 @@ import { tsBytes, writeTs } from '../common/ts-codec.js'
 export interface KeyDigest {
   keys: number
   sum: number
-  /** The same sum over the keys with their commit timestamps. Absent if release 0.3.0 wrote a part of it. */
+  /** A checksum of the keys with their commit timestamps. Absent if release 0.3.0 wrote a part of the backup. */
   versions?: number | undefined
 }
 
@@ -42,6 +42,6 @@ export const sumDigests = (digests: readonly KeyDigest[]): KeyDigest => digests.
 
 export const sameDigest = (left: KeyDigest, right: KeyDigest): boolean => left.keys === right.keys && left.sum === right.sum
 
-/** Also notices a value that an ingest has replaced, if both digests cover the versions. */
+/** Compares two digests. If both cover the versions, this also detects a value that an ingest has replaced. */
 export const sameVersions = (left: KeyDigest, right: KeyDigest): boolean =>
   sameDigest(left, right) && (left.versions ?? right.versions) === (right.versions ?? left.versions)

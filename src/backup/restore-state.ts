@@ -34,7 +34,7 @@ export class RestoreState {
 
   constructor(link: ClusterLink) { this.#link = link }
 
-  /** undefined: no restore is unfinished. */
+  /** The record of the unfinished restore, if there is one. */
   async read(): Promise<RestoreRecord | undefined> {
     this.#stored = await this.#link.metadata.get(rawKey)
     return parseRestoreRecord(this.#stored) ?? await this.#readCheckpoint() ?? await this.#readFromPd()

@@ -28,11 +28,11 @@ import { Tasks } from './tasks.js'
 import type { WorkOptions } from './tasks.js'
 
 export interface RestoreOptions extends WorkOptions {
-  /** Default: the newest finished backup. */
+  /** The backup to restore. Default: the newest finished backup. */
   readonly name?: string | undefined
   /** Also restore placement rules and etcd keys. */
   readonly withMetadata: boolean
-  /** false: all rows pass through the command, and the stores learn neither the location nor its credentials. */
+  /** Whether stores may read the files. If not, all rows pass through the command, and stores get neither the location nor its credentials. */
   readonly isDirect?: boolean
   /** Reports the progress of comparing the target with the backup. `onProgress` reports that of writing. */
   readonly onCompareProgress?: WorkOptions['onProgress']

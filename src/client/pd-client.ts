@@ -25,7 +25,7 @@ const defaultDeadlineMs = 15_000
 const defaultAttemptMs = 3_000
 const backoffMsMin = 20
 const backoffMsMax = 120
-/** The same limit as TiKV's clients. Larger batches gain nothing. */
+/** The most timestamps in one request, as in TiKV's clients. Larger batches gain nothing. */
 const tsoBatchMax = 10_000
 
 type Attempt<N extends RpcName> =

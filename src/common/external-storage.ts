@@ -9,7 +9,7 @@ export interface S3Location {
   readonly endpoint: string
   readonly region: string
   readonly isPathStyle: boolean
-  /** Empty: the node's own credentials, if `backup.use-node-credentials` allows them. */
+  /** The S3 access key. If empty, the node uses its own credentials, provided that `backup.use-node-credentials` allows them. */
   readonly accessKey: string
   readonly secretAccessKey: string
   readonly sessionToken: string

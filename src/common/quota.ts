@@ -4,7 +4,7 @@ import type { Identity } from './roles.js'
 export interface Client {
   /** The remote address, which distinguishes connections. */
   readonly remote: string
-  /** undefined: the port has no TLS. */
+  /** The name and role of the client's certificate; undefined on a port without TLS. */
   readonly identity?: Identity | undefined
   /** The connection's role. Default: client. A store or PD member has proved its role with the cluster secret. */
   readonly role?: 'client' | 'store' | 'pd' | undefined

@@ -21,7 +21,7 @@ export interface RestoreRecord {
 
 const fields = ['clusterId', 'ts', 'name', 'location', 'firstTs', 'run'] as const satisfies readonly (keyof RestoreRecord)[]
 
-/** undefined: the bytes are not a record. */
+/** @returns undefined if the bytes are not a restore record */
 export function parseRestoreRecord(bytes: Uint8Array | undefined): RestoreRecord | undefined {
   if (bytes === undefined) return undefined
   const parsed = parseJson(fromUtf8(bytes))

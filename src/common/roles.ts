@@ -1,6 +1,6 @@
 /** The role that each route needs under TLS: one table for the binary protocol, gRPC and HTTP. docs/security.md summarises it. */
 
-/** In ascending order: each role includes the ones before it. */
+/** The roles in ascending order: each includes the ones before it. */
 export const roles = ['read-only', 'read-write', 'admin'] as const
 export type Role = (typeof roles)[number]
 
@@ -107,7 +107,7 @@ const byRoute: ReadonlyMap<string, Role> = new Map(routeEntries)
 const prefixes = routeEntries.flatMap(([route, role]) => route.endsWith('*') ? [[route.slice(0, -1), role] as const] : [])
   .sort(([left], [right]) => right.length - left.length)
 
-/** undefined: the table does not list the route. */
+/** The role that a route requires; undefined if the table does not list the route. */
 export const listedRole = (route: string): Role | undefined =>
   byRoute.get(route) ?? prefixes.find(([prefix]) => route === prefix || route.startsWith(`${prefix}/`))?.[1]
 

@@ -106,7 +106,7 @@ export interface Overview {
   /** The first few problems; `problemCount` is the total. */
   readonly problems: readonly string[]
   readonly problemCount: number
-  /** The same problems grouped by cause, worst first. */
+  /** The cluster's problems grouped by cause, worst first. */
   readonly causes: readonly Cause[]
   /** Regions without a responding leader or majority. */
   readonly unavailableRegions: number
@@ -205,7 +205,7 @@ export interface Located extends RangeLabel {
   /** The key that was searched for. Null in a search by region id. */
   readonly key: KeyLabel | null
   readonly regionId: number
-  /** As of the region's last heartbeat. */
+  /** The region's size as of its last heartbeat. */
   readonly approximateBytes: number
   readonly approximateKeys: number
   readonly isAvailable: boolean

@@ -17,7 +17,7 @@ export type StoreChannel = Pick<RpcChannel, 'call' | 'close'>
 
 /** Maximum number of rows in each list on the page. */
 export const rowsMax = 8
-/** The same timeout as in `karst ctl status`. */
+/** How long to wait for a store's response, as in `karst ctl status`. */
 export const answerMsMax = 1_500
 export const slowWithinMs = 300_000
 

@@ -21,7 +21,7 @@ export interface DashboardPort {
   /** Latency buckets of all timestamp requests that this member has served. */
   readonly tsoBuckets: () => readonly number[]
   readonly openChannel: (address: string) => StoreChannel
-  /** undefined: the member does not respond, or runs an older version. */
+  /** Fetches a PD member's statistics. Resolves with undefined if the member does not respond, or runs an older version. */
   readonly sampleMember: (name: string) => Promise<MemberSample | undefined>
 }
 

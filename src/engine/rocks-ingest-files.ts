@@ -189,7 +189,7 @@ export class RocksIngestFiles implements IngestFiles {
 
 const hashOf = (description: unknown): string => createHash('sha256').update(JSON.stringify([description])).digest('hex')
 
-/** undefined: it is torn or damaged. A wrong number of parts would lose rows on this replica alone. */
+/** @returns undefined if the description is torn or damaged. A wrong number of parts would lose rows on this replica alone. */
 function parseDescription(text: string): Description | undefined {
   const parsed = parseJson(text)
   const { description, sha256 } = parsed.ok && isObject(parsed.value) ? parsed.value : {} as Record<string, unknown>

@@ -16,7 +16,7 @@ export type FileCompression = (typeof compressions)[number]
 export interface FileFormat {
   readonly layout: FileLayout
   readonly compression: FileCompression
-  /** 0: the algorithm's default. */
+  /** The compression level; 0 selects the algorithm's default. */
   readonly level: number
   /** For `karst backup`: a set has one keyspace, deletes in a file of their own, and key digests instead of CRC-64. */
   readonly isNative: boolean

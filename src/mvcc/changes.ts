@@ -14,7 +14,7 @@ export interface Change {
   readonly commitTs: Ts
   /** The transaction's start timestamp, under which a long value is stored in CF default. */
   readonly startTs: Ts
-  /** undefined: a put whose value has not been read yet. Empty for a delete. */
+  /** The value: empty for a delete, and undefined for a put whose value has not been read yet. */
   readonly value: Uint8Array | undefined
   readonly isDelete: boolean
   /** Set if the unread value is inline in the commit record: its length. Otherwise the value is in CF default. */

@@ -75,7 +75,7 @@ function lockBytes(lock: Lock, flags: number): number {
   return bytes
 }
 
-/** @returns owned bytes */
+/** Encodes a lock record into bytes that the caller owns. */
 export function encodeLock(lock: Lock): Uint8Array {
   const flags = flagsOf(lock)
   const record = recordBytes(lockBytes(lock, flags))

@@ -76,7 +76,7 @@ export interface SteadyReady {
   /** The responses to deliver when `entries` are durable; empty without entries. */
   readonly responses: readonly Message[]
   readonly isCommitNew: boolean
-  /** Like a StorageApply message. */
+  /** The committed entries to apply and the responses to deliver afterwards, as in a StorageApply message. */
   readonly apply: Pick<Message, 'entries' | 'responses'> | undefined
 }
 

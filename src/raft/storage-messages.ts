@@ -11,7 +11,7 @@ export interface StorageWrite {
   readonly hardState: HardState | undefined
 }
 
-/** Also true if nothing is written but messages depend on earlier writes: an empty StorageAppend queues them behind those. */
+/** Whether a StorageAppend is needed. Even an empty one is, if messages depend on earlier writes: it queues them behind those. */
 export function needsStorageAppend(raft: Raft, write: StorageWrite): boolean {
   return write.entries.length > 0 || write.snapshot !== undefined || write.hardState !== undefined
     || raft.messagesAfterAppend.length > 0

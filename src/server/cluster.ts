@@ -68,7 +68,7 @@ export interface ClientSettings {
   readonly timeoutMs?: number
   readonly readFrom?: ReadFrom
   readonly labels?: Labels
-  /** Default: the nodes' certificate, if the cluster has TLS. */
+  /** The client's TLS files. Default: the nodes' certificate, if the cluster has TLS. */
   readonly tls?: TlsOptions
 }
 

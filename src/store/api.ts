@@ -353,7 +353,7 @@ export interface StoreDependencies {
   readonly evaluator: ApplyEvaluator
   /** If omitted, expired rows are not swept. */
   readonly expiring?: ExpiringRows
-  /** Default: `localTtlClock`. */
+  /** The clock by which raw keys expire. Default: `localTtlClock`. */
   readonly ttlClock?: TtlClock
   /** If omitted, old versions are not collected. */
   readonly versions?: VersionedRows

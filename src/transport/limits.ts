@@ -36,9 +36,9 @@ export const transportLimits = {
   channelBytesMax: 32 << 20,
   /** A client with this many bytes of unread responses gets ServerIsBusy for new requests. */
   unreadBytesBusy: 16 << 20,
-  /** At this many unread bytes, its requests are not processed at all, not even to reject them, until it reads some. */
+  /** A client with this many unread bytes has no request processed, not even rejected, until it reads some. */
   unreadBytesHeld: 24 << 20,
-  /** At this many unread bytes it is disconnected. Large responses reserve their memory in advance, so this should not be reached. */
+  /** A client with this many unread bytes is disconnected. Large responses reserve memory in advance, so this should not be reached. */
   unreadBytesMax: 64 << 20,
   /** While the response memory is exhausted, a connection with this many unread bytes gets ServerIsBusy. */
   unreadBytesBusyWhenFull: 256 << 10,

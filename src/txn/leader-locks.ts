@@ -19,7 +19,7 @@ export interface LeaderLockLimits {
   readonly regionBytesMax: number
   readonly storeBytesMax: number
 }
-/** The same limits as TiKV's. */
+/** The memory limits of in-memory pessimistic locks, as in TiKV. */
 export const defaultLeaderLockLimits: LeaderLockLimits = { regionBytesMax: 512 << 10, storeBytesMax: 100 << 20 }
 
 interface Held {

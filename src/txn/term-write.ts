@@ -22,7 +22,7 @@ export interface Decided {
   readonly modifies: readonly Modify[]
   readonly records: Uint8Array
   readonly range: KeyRange
-  /** It finishes a transaction, so it may use the disk reserve. So may any write that stores no value, such as the prewrite of deletes. */
+  /** A write that finishes a transaction may use the disk reserve. So may any that stores no value, such as the prewrite of deletes. */
   readonly mayUseReserve: boolean
   /** Whether a range delete has invalidated the rows that the command read. */
   readonly isVoid?: (() => boolean) | undefined

@@ -19,7 +19,7 @@ export interface RegisterSettings {
   readonly signal: Pick<AbortSignal, 'aborted'>
   /** The mean pause between a client's operations, in ms. */
   readonly thinkMs: number
-  /** Default: a real timer. */
+  /** Waits for a duration. Default: a real timer. */
   readonly sleep?: typeof sleep
 }
 

@@ -29,9 +29,9 @@ export interface Empty { readonly kind?: undefined }
 export interface RawCasRequest {
   readonly context: RequestContext
   readonly key: Uint8Array
-  /** undefined: the key must not exist (put-if-absent). */
+  /** The value that the key must have. If undefined, the key must not exist (put-if-absent). */
   readonly expected: Uint8Array | undefined
-  /** undefined: delete the key if it matches (compare-and-delete). */
+  /** The new value. If undefined, a matching key is deleted (compare-and-delete). */
   readonly value: Uint8Array | undefined
   readonly ttlSeconds: number
 }

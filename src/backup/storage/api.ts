@@ -12,7 +12,7 @@ export interface BackupStorage {
   location?(): Promise<SharedLocation | undefined>
   /** Atomic and durable: a reader sees the whole file or none. */
   write(path: string, bytes: Uint8Array): Promise<void>
-  /** undefined: there is no such file. */
+  /** Reads a whole file. @returns undefined if there is no such file */
   read(path: string): Promise<Buffer | undefined>
   /** The names of the top-level folders. A listing is complete, or it fails. */
   folders(): Promise<string[]>

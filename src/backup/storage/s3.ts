@@ -15,9 +15,9 @@ export interface S3Options {
   readonly endpoint: string | undefined
   /** Whether that server's buckets are addressed by path. Default: true. */
   readonly isPathStyle?: boolean
-  /** Default: us-east-1, unless the credential chain is used and its profile or instance has a region. */
+  /** The AWS region. Default: us-east-1, unless the credential chain is used and its profile or instance has a region. */
   readonly region: string | undefined
-  /** Default: the AWS credential chain. */
+  /** The credentials for S3. Default: the AWS credential chain. */
   readonly credentials: S3ClientConfig['credentials'] | undefined
   /** The time limit of one request with its retries. For `stream`, it starts again with each new chunk. */
   readonly retryMs: number

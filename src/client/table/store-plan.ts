@@ -14,7 +14,7 @@ import type { ColumnType } from './values.js'
 const valueTypes: Readonly<Record<ColumnType, ValueType>> = {
   integer: 'integer', bigint: 'integer', boolean: 'integer', double: 'real', text: 'text', bytes: 'bytes',
 }
-/** With a higher limit, the stores return every row and the client sorts. */
+/** The highest row limit for which the stores sort. Above it, they return every row and the client sorts. */
 const topRowsMax = 100_000
 
 class PlanBuilder {

@@ -67,7 +67,7 @@ export class Keeper {
         user.onForgotten()
       } else if (nowMs - heartbeatAtMs >= Math.min(heartbeatMsMax, txn.ttlMs / 3)) {
         this.#kept.set(txn, nowMs)
-        this.#heartbeat(txn).catch((error: unknown) => { ignore(error, 'the next beat comes soon') })
+        this.#heartbeat(txn).catch((error: unknown) => { ignore(error, 'the next heartbeat comes soon') })
       }
     }
     if (this.#kept.size > 0) this.#timer = this.#calls.env.setTimer(lookMs, this.#look)

@@ -23,7 +23,7 @@ export interface TaskResult {
   readonly data: Uint8Array
   /** If false, `data` covers exactly the rows that the source delivered, and the client resumes after the last of them. */
   readonly isComplete: boolean
-  /** The same rows always give this response. */
+  /** Whether the response depends only on the rows, so that it may be cached. */
   readonly isCacheable: boolean
 }
 

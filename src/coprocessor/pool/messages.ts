@@ -33,7 +33,7 @@ export interface TaskSpec {
   readonly ranges: Uint8Array
   /** Undefined for the in-memory engine. */
   readonly snapshot: SharedSnapshot | undefined
-  /** Undefined: the scan bypasses the column cache. */
+  /** The region's entry in the column cache. If undefined, the scan bypasses the cache. */
   readonly cached?: CachedRegion | undefined
   readonly pagingSize: number
   /** The most parts that the store would scan at once. */

@@ -22,7 +22,7 @@ const oversizedFactor = 4
 export type PoolOutcome = Exclude<TaskOutcome, { readonly kind: 'tooLong' | 'tooLarge' | 'cancelled' }>
 
 export interface PoolTask extends WorkerTask {
-  /** Absent: it may use the whole pool. */
+  /** The client whose quota the task counts against. Without one, the task may use the whole pool. */
   readonly client?: Client | undefined
   /** Runs in a later turn, unless the task is cancelled or the pool is closed first. */
   readonly done: (outcome: PoolOutcome) => void

@@ -10,7 +10,7 @@ import { fspOfText } from './time-split.js'
 import { Time } from './time.js'
 import type { Bytes, Int } from './values.js'
 
-/** With a problem there may still be a value, which was clipped or read from a prefix. */
+/** The result of parsing a duration. Despite a problem there may be a value, which was clipped or read from a prefix. */
 export interface ParsedDuration { readonly value: Duration | null; readonly problem?: Warning }
 
 export const clockOf = (time: Time): Duration => new Duration(time.secondOfDay * 1e9 + time.micro * 1000, time.fsp)

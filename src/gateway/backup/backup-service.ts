@@ -190,7 +190,7 @@ class BackupCall {
     }
   }
 
-  /** undefined: no client key lies in the range. */
+  /** Converts an engine range to the client's keys. @returns undefined if no client key lies in the range */
   #clientRange({ asked, askedRange }: Piece, { start, end }: EngineRange): ClientRange | undefined {
     const startKey = equalBytes(start, askedRange.start) ? asked.startKey : this.#keys.clientBound(start)
     const isLast = equalBytes(end, askedRange.end)

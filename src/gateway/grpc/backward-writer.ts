@@ -19,7 +19,7 @@ export class BackwardWriter {
 
   get written(): Uint8Array { return this.#bytes.subarray(this.at) }
 
-  /** Like protobuf, it omits a zero. */
+  /** Writes a varint field, unless it is zero, which proto3 omits. */
   number(field: number, value: number | bigint): void {
     if (value <= 0) return
     this.varint(value)
@@ -32,7 +32,7 @@ export class BackwardWriter {
     this.#varint(field << 3, 0)
   }
 
-  /** Like protobuf, it omits empty bytes. */
+  /** Writes a bytes field, unless it is empty, which proto3 omits. */
   bytes(field: number, value: Uint8Array): void { if (value.length > 0) this.item(field, value) }
 
   /** An item of a repeated field, which is written even if it is empty. */

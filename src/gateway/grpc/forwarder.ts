@@ -45,7 +45,7 @@ const lookUpMs = 1_000
 /** A known address is used at once, and checked again in the background after this long. */
 const knownMs = 10_000
 
-/** As in TiKV. Clients choose any reachable store, also one that is cut off from the target like themselves, and then try the next. */
+/** TiKV's connect timeout. A client may forward through a store that is also cut off from the target, and then tries the next. */
 const connectMsMax = 3_000
 /** client-go reopens a failed stream at once, for as long as it runs, so a call to a target that is down must not fail faster. */
 const failMsMin = 250

@@ -22,7 +22,7 @@ export function viewOf(port: Port, stores: readonly Labelled[]): KeyView {
   return api ?? (port === 'extra' ? '2' : recordedView(stores) ?? '1')
 }
 
-/** undefined: keys are not translated. */
+/** The key translation of a view; undefined for API V2, which needs none. */
 export const bareKeysOf = (view: KeyView): BareKeys | undefined => view === '2' ? undefined : new BareKeys(view)
 
 /** A store without a listener for the port keeps its native address, so that no client is sent to another view. */

@@ -51,7 +51,7 @@ export class PointCommands {
     return context !== undefined && storeId === this.#options.storeId() && (clusterId === 0n || clusterId === this.#options.clusterId())
   }
 
-  /** undefined: the key is empty, in another keyspace than DEFAULT, or not valid in this port's key view. */
+  /** Translates a client's key. @returns undefined if it is empty, outside the DEFAULT keyspace, or not valid in this port's key view */
   #storedKey(isTxn: boolean, key: Uint8Array, apiVersion: number): Uint8Array | undefined {
     const { bareKeys } = this.#options
     if (bareKeys !== undefined) {

@@ -11,7 +11,7 @@ import { TxnCommand, TxnRequest } from './txn-requests.js'
 import type { StoredKey } from './txn-requests.js'
 import { batchRead, committed, locked, prewritten, rolledBack } from './fast-responses.js'
 
-/** undefined: the command had no effect, and the general path has to run it. */
+/** Receives a command's response, or undefined if the command had no effect and the general path has to run it. */
 export type Done = (response: CommandResponse | undefined) => void
 
 /** @param ns  the time since the command arrived */

@@ -122,7 +122,7 @@ class PortKeys {
     this.#port = port
   }
 
-  /** undefined: the V2 view */
+  /** The key translation of this port; undefined for the V2 view. */
   async keys(): Promise<BareKeys | undefined> {
     if (this.#final !== undefined) return this.#final.keys
     const stores = await this.#pd.getStores()

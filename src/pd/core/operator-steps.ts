@@ -20,8 +20,8 @@ type MembersStep = Exclude<Operator, { kind: 'splitRegion' | 'mergeRegion' }>
 
 /**
  * Replaces peers in one joint change. New peers are added as learners first, and demoted ones are removed afterwards.
- * @param asked  its `peers` have their new roles
- * @param added  those of them that are not in the region yet
+ * @param asked  the change, which lists each peer with its new role
+ * @param added  the peers that are not in the region yet
  */
 export function replacePlan(asked: JointChange, added: readonly PeerRef[] = []): OperatorPlan {
   const { regionId, epoch, peers } = asked

@@ -123,15 +123,15 @@ export class ReplicaScheduler {
     const views = new Lazy(() => this.storeViews())
     const nowMs = this.#nowMs
     let from: StoreId | undefined
-    for (const beat of beats) {
-      const before = tree.byId(beat.region.regionId)
-      if (tree.putHeartbeat(beat, nowMs) === 'stale') continue
-      from ??= beat.leader.storeId
-      const record = tree.byId(beat.region.regionId)
+    for (const heartbeat of beats) {
+      const before = tree.byId(heartbeat.region.regionId)
+      if (tree.putHeartbeat(heartbeat, nowMs) === 'stale') continue
+      from ??= heartbeat.leader.storeId
+      const record = tree.byId(heartbeat.region.regionId)
       if (record === undefined) continue
       this.#port.onHeartbeat(before, record)
       this.#observe(record, nowMs)
-      if (beat.unknownOperator) this.#isUnknown(record.regionId)
+      if (heartbeat.unknownOperator) this.#isUnknown(record.regionId)
       this.#reconsider(record, views)
       const operator = this.operators.of(record.regionId) ?? this.#schedule(record, views, nowMs)
       if (operator !== undefined) operators.push(operator)

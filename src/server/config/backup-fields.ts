@@ -38,7 +38,7 @@ export interface BackupSettings {
   /** The allowed storage locations. Empty: any location. */
   readonly allowedLocations: readonly string[]
   readonly usesNodeCredentials: boolean
-  /** 0: no limit. */
+  /** The rate limit of backups; 0 for none. */
   readonly bytesPerSecond: number
   readonly fileBytes: number
   /** The configuration file, and the keys and secrets that it names. An unset one is empty. */

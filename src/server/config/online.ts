@@ -9,7 +9,7 @@ import { written } from './load.js'
 import { isListed, unusedKeys } from './upstream.js'
 
 export interface OnlineFile {
-  /** undefined: nothing was saved. */
+  /** Reads the saved settings. @returns undefined if none were saved */
   read(): string | undefined
   /** Replaces the file's text, atomically and durably. */
   write(text: string): void

@@ -397,7 +397,7 @@ export interface StoreSettings {
   readonly shutdownMsMax: number
   readonly connections: ListenerLimits
   readonly budgets: ServerBudgets
-  /** 0: the whole disk. */
+  /** The disk space that the store may use; 0 for the whole disk. */
   readonly capacityBytes: number
   readonly blockCacheBytes: number
   readonly memtableBytes: number

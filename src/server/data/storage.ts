@@ -42,7 +42,7 @@ export interface LogSizes {
 }
 
 export interface StoreSizes extends LogSizes {
-  /** 0: derived from the available memory. */
+  /** The size of the block cache; 0 derives it from the available memory. */
   readonly blockCacheBytes: number
   readonly memtableBytes: number
   readonly backgroundJobs: number

@@ -12,7 +12,7 @@ import type { PathCheck } from './directory-backend.js'
  */
 const markers = [[folderNames.store[0]], [folderNames.pd[0]], ['NODE.json'], ['SECRET-KEY.seg'], ['CURRENT', 'IDENTITY']]
 
-/** undefined: there is no such file. */
+/** A file's metadata; undefined if there is no such file. */
 const statOf = (path: string): Promise<BigIntStats | undefined> => stat(path, { bigint: true }).catch(() => undefined)
 /** A file's device and inode, which stay the same through links and bind mounts. */
 const inodeOf = ({ dev, ino }: BigIntStats): string => `${dev}:${ino}`

@@ -72,7 +72,7 @@ export interface Protocols {
   readonly webSocket?: { readonly serve: Serve; readonly slots: ConnectionSlots; readonly headMsMax: number }
 }
 
-/** undefined: more bytes are needed. HTTP's server rejects what is malformed or too long. */
+/** Detects a connection's protocol. @returns undefined if more bytes are needed. The HTTP server rejects what is malformed or too long. */
 function protocolOf(head: string, hasWebSocket: boolean): Protocol | undefined {
   if (head.startsWith(http2Preface)) return 'grpc'
   if (http2Preface.startsWith(head)) return undefined

@@ -60,7 +60,7 @@ export class StoreGrpc {
   readonly #slots = new ConnectionSlots()
   readonly #opened = new OpenSet()
   #connection: Connection | undefined
-  /** As advertised; '': there is no such listener. */
+  /** The advertised address of each gRPC port; '' if it has no listener. */
   readonly addresses: Record<Port, string> = { standard: '', extra: '' }
 
   /** @param recordedView  the view that this store saw last, from which `ctl recover-pd` can restore it */

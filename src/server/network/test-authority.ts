@@ -11,7 +11,7 @@ export interface CertificateFiles {
 }
 
 export interface IssueOptions {
-  /** Default: the file name. */
+  /** The certificate's common name. Default: the file name. */
   readonly commonName?: string
   /** Subject alternative names. Default: loopback. */
   readonly hosts?: string

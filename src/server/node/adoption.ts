@@ -10,7 +10,7 @@ import type { NodeRecord, StoreRecord } from './record.js'
 
 export interface Adopted extends Place { readonly meta: StoreMeta }
 
-/** The address settings with which `karst store` would have registered like this. */
+/** Derives a store's address settings from the addresses that it registered with PD. */
 function settingsOf({ address, statusAddress, labels }: StoreMeta): NodeRecord['bases'] {
   const standard = labels[standardAddressLabel] ?? ''
   return {

@@ -17,7 +17,7 @@ const lockName = 'NODE.lock'
 interface DataDir {
   readonly path: string
   readonly disk: string
-  /** undefined: it has no record yet. */
+  /** The revision of the node's record in this directory; undefined if it has no record yet. */
   revision: number | undefined
 }
 
@@ -47,7 +47,7 @@ export class DataDirs {
   /** The paths of the claimed directories, by id. */
   get disks(): Readonly<Record<string, string>> { return Object.fromEntries(this.#dirs.map(({ disk, path }) => [disk, path])) }
 
-  /** undefined: its directory was not given, or is not mounted. */
+  /** The path of a store's folder; undefined if its data directory was not given, or is not mounted. */
   pathOf({ disk, folder }: Place): string | undefined {
     const dir = this.#dirs.find(one => one.disk === disk)
     return dir && join(dir.path, folder)

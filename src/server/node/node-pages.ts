@@ -34,7 +34,7 @@ export interface NodeFace {
   readonly statusLine: string
   readonly config: LiveConfig
   readonly stores: readonly StoreSummary[]
-  /** undefined: the store is no longer meant to run. */
+  /** A store's process; undefined if the store is no longer meant to run. */
   processOf(number: number): Pick<StoreProcess, 'page' | 'state'> | undefined
 }
 

@@ -19,7 +19,7 @@ const coresPerStore = 2
 /** For a busy store's heap, caches, memtables and request budgets. */
 const memoryPerStore = 1_536 * mib
 const automaticMax = 16
-/** With fewer, a store would serve only a few dozen clients. The limit is per process, so the stores can exceed it together. */
+/** With fewer open files, a store would serve only a few dozen clients. The limit is per process, so the stores can exceed it together. */
 const openFilesMin = 1_024
 const workersMax = 8
 

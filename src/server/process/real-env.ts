@@ -6,7 +6,7 @@ import type { LogSink } from './logging.js'
 export interface RealEnvOptions {
   readonly name: string
   readonly log: LogSink
-  /** Default: the process clock, which needs no addon. Nodes that hold leases pass `bootClock()`. */
+  /** The default is the process clock, which needs no addon. Nodes that hold leases pass `bootClock()`. */
   readonly clock?: Clock
   /** Creates the network for this Env. */
   readonly network: (env: Env) => Network

@@ -21,7 +21,7 @@ const reportMsMax = 5_000
 /** The number of watchdog pings per watchdog timeout. */
 const reportsPerWatchdog = 4
 const servingPollMs = 50
-/** Each beat during startup or shutdown extends systemd's timeout by this much, because recovery reads the log without yielding. */
+/** Each ping during startup or shutdown extends systemd's timeout by this much, because recovery reads the log without yielding. */
 const patienceMs = 120_000
 
 /**
@@ -37,7 +37,7 @@ export class ServiceManager {
   #phase: 'starting' | 'serving' | 'stopping' = 'starting'
   #node: Reported | undefined
   #status = ''
-  /** The last notification that could not be sent. It is retried with the next beat. */
+  /** The last notification that could not be sent. It is retried with the next ping. */
   #owed: readonly string[] = []
   #isUnheard = false
 

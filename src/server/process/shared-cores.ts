@@ -44,7 +44,7 @@ export class CoreContention {
   }
 }
 
-/** undefined: the kernel keeps no scheduler statistics, or no file can be opened now. */
+/** Reads the kernel's scheduler statistics. @returns undefined if it keeps none, or no file can be opened now */
 function cpuTimes(): CpuTimes | undefined {
   try {
     const [runNs = 0, waitNs = 0] = readFileSync('/proc/thread-self/schedstat', 'latin1').split(' ').map(Number)

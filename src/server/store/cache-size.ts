@@ -1,7 +1,7 @@
 import { usableMemoryBytes } from '../process/memory-limit.js'
 
 const mib = 1 << 20
-/** Only a tenth of the memory, because several stores may share a machine, and each also has a heap, memtables and a log. */
+/** The cache gets only a tenth of the memory: several stores may share a machine, and each also has a heap, memtables and a log. */
 const partOfMemory = 10
 const automaticMin = 64 * mib
 const automaticMax = 1024 * mib

@@ -57,7 +57,7 @@ export interface StoreNodeOptions {
   readonly settings: StoreSettings
   readonly log: LogSink
   readonly secret: ClusterSecret
-  /** Absent: plaintext. */
+  /** The store's TLS settings. Without them it serves plaintext. */
   readonly tls?: TlsSettings | undefined
   readonly openStorage: (env: Env, onDiskError: (error: Error) => void) => Promise<StoreStorage>
   /** Called on a failed invariant, a disk error or a rejection by PD. The process must exit; nothing has been closed. */
@@ -93,7 +93,7 @@ export class StoreNode implements StorePageSource {
   readonly #recentLog: RecentLog
   readonly env: Env
   readonly startedAtWallMs: number
-  /** On the monotonic clock, because the wall clock may step back. */
+  /** When the store started, on the monotonic clock, because the wall clock may step back. */
   readonly startedAtMs: number
   /** Set once the status address listens. */
   pages: StatusPages | undefined

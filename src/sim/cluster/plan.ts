@@ -50,12 +50,12 @@ export interface ClusterPlan {
   readonly bootstrapKills: number
   readonly admin: AdminPlan
   readonly transactions: TransactionPlan
-  /** Undefined: stores have no labels, and no rules are set. */
+  /** The run's labels and placement rules. If undefined, stores have no labels, and no rules are set. */
   readonly placement: PlacementPlan | undefined
-  /** Undefined: all machines are close to each other. Otherwise stores have zone labels, also without rules. */
+  /** The run's zones, which label the stores even without rules. If undefined, all machines are close to each other. */
   readonly geo?: GeoPlan | undefined
   readonly zoneEvents?: ZoneEvents
-  /** Undefined: plain stores, each on a host of its own. */
+  /** How stores share hosts. If undefined, each is a plain store on a host of its own. */
   readonly hosts?: HostPlan
 }
 

@@ -12,7 +12,7 @@ import { keysEnd, shapeOf } from './model-region.js'
 import type { ModelRegion } from './model-region.js'
 import { ModelStore, regionBytes, reportMs } from './model-store.js'
 
-const beatsPerRequest = 256
+const heartbeatsPerRequest = 256
 /** The relative error of the load that stores report. */
 const noiseShare = 0.05
 
@@ -130,7 +130,7 @@ export class PdModel {
     const all = [...store.changed].map(region => this.groups.heartbeatOf(region))
     store.changed.clear()
     for (;;) {
-      const beats = all.splice(0, beatsPerRequest)
+      const beats = all.splice(0, heartbeatsPerRequest)
       const asked = { beats, led: all.length === 0 ? led : undefined }
       const { operators, knowsAll } = this.meter('beats', () => this.pd.leadership.regionHeartbeat(asked))
       this.#carryOut(store, operators)

@@ -45,15 +45,15 @@ export function measureScale({ seed, stores, regions, storeLimit }: ModelSize, s
     spentMs[work] += cpuMs() - fromMs
     return result
   }
-  const during = (run: () => void): { readonly beatsMs: number; readonly load: number } => {
+  const during = (run: () => void): { readonly heartbeatsMs: number; readonly load: number } => {
     const fromMs = model.time.now
     spentMs = { beats: 0, tick: 0, other: 0 }
     run()
-    return { beatsMs: spentMs.beats, load: (spentMs.beats + spentMs.tick + spentMs.other) / Math.max(1, model.time.now - fromMs) }
+    return { heartbeatsMs: spentMs.beats, load: (spentMs.beats + spentMs.tick + spentMs.other) / Math.max(1, model.time.now - fromMs) }
   }
   const reportAll = (): number => {
     for (const store of model.stores) for (const region of store.led) store.changed.add(region)
-    return Math.round(1_000 * regions / during(() => { model.run(model.pd.config.tickMs) }).beatsMs)
+    return Math.round(1_000 * regions / during(() => { model.run(model.pd.config.tickMs) }).heartbeatsMs)
   }
   model.fill(regions, evenly(Array.from({ length: stores }, () => model.addStore())))
   for (const store of model.stores) store.changed.clear()

@@ -27,7 +27,7 @@ interface HeartbeatEvents {
 
 /** The last heartbeat sent for a region, and the visible index at that time. */
 interface Reported {
-  readonly beat: RegionBeat
+  readonly heartbeat: RegionBeat
   readonly visibleIndex: LogIndex
   readonly atMs: number
   /** The engine's disk size when the region's size was last confirmed, or 'resized' if the reported size is out of date. */
@@ -61,7 +61,7 @@ export class RegionHeartbeats {
     this.#due.add(peer)
     if (this.#isSendScheduled) return
     this.#isSendScheduled = true
-    this.#shared.env.defer(() => { this.#shared.guarded(this.#beat) })
+    this.#shared.env.defer(() => { this.#shared.guarded(this.#send) })
   }
 
   /** The periodic report: heartbeats for the regions that changed without calling `changed`, followed by the digest. */
@@ -90,7 +90,7 @@ export class RegionHeartbeats {
   #retellSome(): void {
     for (const peer of this.#toResend.splice(-resentPerReport)) this.#due.add(peer)
     this.#isReportDue = true
-    if (!this.#isSendScheduled) this.#beat()
+    if (!this.#isSendScheduled) this.#send()
   }
 
   /** Measures the next few regions again, because compactions change the size of regions that get no writes. */
@@ -107,7 +107,7 @@ export class RegionHeartbeats {
       const reported = peer.isLeader ? this.#reported.get(peer) : undefined
       if (reported === undefined || reported.measuredAt === diskBytes || reported.visibleIndex !== peer.state?.visibleIndex) continue
       left--
-      const { region, approximateBytes } = reported.beat
+      const { region, approximateBytes } = reported.heartbeat
       reported.measuredAt = Math.abs(bytesOf(engine, region) - approximateBytes) * sizeShare > approximateBytes ? 'resized' : diskBytes
     }
   }
@@ -116,45 +116,45 @@ export class RegionHeartbeats {
   #reportAll(): void {
     this.#toResend = []
     for (const peer of this.#shared.peers.values()) if (peer.isLeader) this.#due.add(peer)
-    if (!this.#isSendScheduled) this.#beat()
+    if (!this.#isSendScheduled) this.#send()
   }
 
   /** @returns the region's last heartbeat if it is still up to date */
   #ifUnchanged(peer: Peer, now: number): RegionBeat | undefined {
     const reported = this.#reported.get(peer)
     if (reported === undefined || reported.measuredAt === 'resized' || reported.visibleIndex !== peer.state?.visibleIndex) return undefined
-    const { region, term, downPeers, pendingPeers, unknownOperator } = reported.beat
+    const { region, term, downPeers, pendingPeers, unknownOperator } = reported.heartbeat
     if (region !== peer.region || term !== peer.node.term) return undefined
     // Always send heartbeats for a region with down, pending or non-voting peers, because PD tracks their progress.
     const isWatched = downPeers.length > 0 || pendingPeers.length > 0 || region.peers.some(one => one.role !== 'voter')
     const isBusy = (peer.load?.perSecond ?? 0) > this.#shared.config.splitRequestsMin / busyShare
-    return isWatched || isBusy || unknownOperator || peer.hasUnknownOperator || hasDownPeers(peer, now) ? undefined : reported.beat
+    return isWatched || isBusy || unknownOperator || peer.hasUnknownOperator || hasDownPeers(peer, now) ? undefined : reported.heartbeat
   }
 
   readonly #led = (): LedSummary => {
     let count = 0
     let digest = 0
     for (const peer of this.#shared.peers.values()) {
-      const beat = this.#reported.get(peer)?.beat
-      if (beat === undefined || !peer.isLeader || beat.term !== peer.node.term) continue
+      const heartbeat = this.#reported.get(peer)?.heartbeat
+      if (heartbeat === undefined || !peer.isLeader || heartbeat.term !== peer.node.term) continue
       count++
-      digest ^= markOf(beat.region.regionId, beat.region.epoch, beat.leader.peerId, beat.term)
+      digest ^= markOf(heartbeat.region.regionId, heartbeat.region.epoch, heartbeat.leader.peerId, heartbeat.term)
     }
     return { count, digest: digest >>> 0 }
   }
 
   /** Sends a limited number of heartbeats per turn, because each needs a size estimate from the engine. */
-  readonly #beat = (): void => {
+  readonly #send = (): void => {
     const beats: RegionBeat[] = []
     let looked = 0
     for (const peer of this.#due) {
       if (looked++ === storeLimits.heartbeatsPerTurn) break
       this.#due.delete(peer)
-      const beat = this.#heartbeatOf(peer)
-      if (beat !== undefined) beats.push(beat)
+      const heartbeat = this.#heartbeatOf(peer)
+      if (heartbeat !== undefined) beats.push(heartbeat)
     }
     this.#isSendScheduled = this.#due.size > 0
-    if (this.#isSendScheduled) this.#shared.later(1, this.#beat)
+    if (this.#isSendScheduled) this.#shared.later(1, this.#send)
     const isReport = this.#isReportDue && !this.#isSendScheduled
     if (isReport) this.#isReportDue = false
     if (beats.length === 0 && !isReport) return
@@ -179,13 +179,13 @@ export class RegionHeartbeats {
     const unknownOperator = peer.hasUnknownOperator
     peer.hasUnknownOperator = false
     const size = sizeOf(this.#shared.engine, region)
-    const beat: RegionBeat = {
+    const heartbeat: RegionBeat = {
       region, leader: peer.self, term: peer.node.term, downPeers: downPeersOf(peer, now), pendingPeers,
       approximateBytes: size.bytes, approximateKeys: size.keys,
       pendingProgress: this.#progressOf(peer, pendingPeers), unknownOperator, requestsPerSecond: peer.load?.perSecond ?? 0,
     }
-    this.#reported.set(peer, { beat, visibleIndex: state.visibleIndex, atMs: now, measuredAt: 0 })
-    return beat
+    this.#reported.set(peer, { heartbeat, visibleIndex: state.visibleIndex, atMs: now, measuredAt: 0 })
+    return heartbeat
   }
 
   #progressOf(peer: Peer, pending: readonly PeerRef[]): number {

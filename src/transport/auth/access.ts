@@ -86,7 +86,7 @@ const rules: { readonly [N in RpcName]: Rule<N> | typeof anyRole } = {
   StoreHeartbeat: { ...stores, refuses: ({ stats }, nodeId) => hasNoId(nodeId) ?? isOther('StoreHeartbeat', stats.storeId, nodeId) },
   RegionHeartbeat: {
     ...stores, refuses: ({ beats, led }, nodeId) => {
-      const other = beats.find(beat => beat.leader.storeId !== nodeId)?.leader.storeId ?? led?.storeId ?? nodeId
+      const other = beats.find(heartbeat => heartbeat.leader.storeId !== nodeId)?.leader.storeId ?? led?.storeId ?? nodeId
       return hasNoId(nodeId) ?? isOther('RegionHeartbeat', other, nodeId)
     },
   },

@@ -27,7 +27,7 @@ export interface RpcServerOptions {
   readonly env: Env
   /** `host:port`; port 0 picks a free port. */
   readonly address: string
-  /** Default: the network of `env`. */
+  /** The network to listen on. Default: that of `env`. */
   readonly network?: Pick<Network, 'listen'> | undefined
   /** Called for every connection, because the cluster id may become known later. */
   readonly hello: () => Hello

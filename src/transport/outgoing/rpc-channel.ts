@@ -45,7 +45,7 @@ interface Call {
   readonly timeoutMs: number
   /** How much later the deadline may still be set. */
   spareMs: number
-  /** Its deadline has been extended once for a frame that was arriving, which might have been its response. */
+  /** Whether the call's deadline has been extended once for an arriving frame, which might have been its response. */
   hadGrace: boolean
   readonly isBulk: boolean
   done: (result: CallResult<RpcName>) => void

@@ -27,7 +27,7 @@ export interface Outgoing {
   frame(): readonly Uint8Array[]
   /** Called once, before the last segments of a frame that has several. @returns how long they should wait, in ms */
   beforeEnd?(frameBytes: number, tookMs: number, nowMs: number): number
-  /** Its last byte has been handed to the socket, so whatever is sent from now on arrives after it. */
+  /** Called when the frame's last byte has been handed to the socket, so whatever is sent from now on arrives after it. */
   onWritten(): void
 }
 

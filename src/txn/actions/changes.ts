@@ -12,7 +12,7 @@ import type { Write } from '../../mvcc/write.js'
 export interface Modify {
   readonly cf: Cf
   readonly key: Uint8Array
-  /** undefined: delete */
+  /** The value to write; undefined deletes the key. */
   readonly value: Uint8Array | undefined
 }
 

@@ -35,7 +35,7 @@ export interface Commit {
 /** Runs commits of one region and epoch. @param done  called when all have their response */
 export type RunCommits = (commits: readonly Commit[], done: () => void) => void
 
-/** In engine keys. An empty `end` is unbounded. */
+/** A range of engine keys. An empty `end` is unbounded. */
 interface Range { readonly start: Uint8Array; readonly end: Uint8Array }
 
 /** Times are monotonic. */

@@ -32,7 +32,7 @@ type Name = keyof TxnRequests
 export interface Asked<N extends Name> {
   readonly name: N
   readonly isRead: boolean
-  /** Default: leaders and followers in turn. */
+  /** Which replicas serve reads. Default: leaders and followers in turn. */
   readonly readFrom?: ReadFrom
   /** Called before the request for each region. It may throw. */
   readonly before?: (part: readonly string[]) => void

@@ -7,7 +7,7 @@ import { truthOf } from '../../types/truth.js'
 import type { Int } from '../../types/values.js'
 import { allKinds, perKind } from './kinds.js'
 
-/** Writes the truth of the first operand, and collects the rows where it is not `decisive`. */
+/** Evaluates the first operand of AND or OR, and collects the rows whose result still depends on the second. */
 function takeFirst(input: Vector<Int>, decisive: number, { rows, count }: Selection, out: Vector<number>, undecided: Selection): void {
   const kept = undecided.rows
   let keptCount = 0

@@ -9,7 +9,7 @@ export interface Version {
   /** The key as text (key-text.ts). */
   readonly name: string
   readonly kv: KeyValue
-  /** undefined: there was none, or it is compacted. */
+  /** The key's previous version; undefined if there was none, or it is compacted. */
   previous: Version | undefined
 }
 

@@ -11,7 +11,7 @@ export type PlacementChange =
   | { readonly kind: 'putRule'; readonly rule: PlacementRule }
   | { readonly kind: 'removeRule'; readonly group: string; readonly id: string }
   | { readonly kind: 'putGroup'; readonly group: RuleGroup }
-  /** Also removes all of the group's rules. */
+  /** Removes a rule group with all of its rules. */
   | { readonly kind: 'removeGroup'; readonly id: string }
 
 const changeKinds = ['putRule', 'removeRule', 'putGroup', 'removeGroup'] as const satisfies readonly PlacementChange['kind'][]

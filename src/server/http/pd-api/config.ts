@@ -106,7 +106,7 @@ const temporaryFields = runtimeFields
   .filter(({ key }) => /-schedule-limit$|\.max-(snapshot-count|pending-peer-count|merge-region-)/.test(key))
 const ttlSecondsMax = 24 * 3_600
 
-/** With 0 seconds it removes the temporary values of the keys. */
+/** Overrides settings for a time. A TTL of 0 removes the temporary values of the keys. */
 async function setTemporarily(call: Call, inputs: readonly Input[], ttlSeconds: number): Promise<string> {
   const changes = inputs.map(input => {
     const field = temporaryFields.find(({ key }) => isCalled(input, key))
