@@ -3,7 +3,7 @@ export class AssertionError extends Error {
   override readonly name = 'AssertionError'
 }
 
-/** Stays on in production. Pass a thunk where building the text costs something. */
+/** Checks an invariant, in production too. Pass a function as the message if building the text is costly. */
 export function assert(condition: boolean, message: string | (() => string)): asserts condition {
   if (!condition) throw new AssertionError(typeof message === 'string' ? message : message())
 }

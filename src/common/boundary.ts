@@ -52,6 +52,6 @@ export function txnBoundaryOf(engineKey: Uint8Array): Uint8Array {
   return encodeBytes(concatBytes(sharedSpace, encodeBytes(key.length === 0 ? Uint8Array.of(0) : key)))
 }
 
-/** Applies only while the V1 view holds transactional data. @returns what is wrong with the boundary */
+/** Validates a region boundary while the API V1 key space holds transactional data. @returns the reason if it is invalid */
 export const validateTxnBoundary = (engineKey: Uint8Array): string | undefined => txnBoundaryOf(engineKey) === engineKey ? undefined
   : 'the API V1 key space holds transactional data, whose clients fail on such a boundary: use a non-empty key in memcomparable encoding'

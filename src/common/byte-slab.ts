@@ -1,6 +1,6 @@
 /** The size of one slab. One retained piece keeps the whole slab alive, so it is small. */
 const slabBytesDefault = 16 << 10
-/** Larger pieces get memory of their own. */
+/** The largest allocation that a slab serves. A larger one gets its own buffer. */
 export const slabPieceBytesMax = 2 << 10
 
 /**

@@ -1,4 +1,4 @@
-/** A difference below this, plus half of the shorter time, is noise from busy machines and not distance. */
+/** Two round-trip times count as equal if they differ by at most this plus half of the shorter one: busy machines add that noise. */
 const noiseMs = 15
 
 /** Orders two round-trip times, shortest first. Similar times are equal, and so is 0, which stands for an unmeasured one. */

@@ -68,7 +68,7 @@ export interface Listener {
 
 export interface Connection {
   readonly remote: string
-  /** Accepted over loopback, from a program that is neither a browser nor a proxy. */
+  /** Whether the connection came over loopback, from a program that is neither a browser nor a proxy. */
   readonly isLocal?: boolean
   /** Accepted over TLS: the client's certificate. */
   readonly identity?: Identity | undefined

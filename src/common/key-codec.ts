@@ -89,7 +89,7 @@ export class KeyCodec {
     return compareBytes(clamped, this.space.end) === 0 ? emptyBytes : ceilDecoded(ceilDecoded(clamped).subarray(this.layout.prefix.length))
   }
 
-  /** A lock as the client has to see it. */
+  /** Converts the keys in a lock from their stored form to the client's. */
   clientLock(lock: LockInfo): LockInfo {
     if (!this.layout.isEncoded) return lock
     const secondaries = lock.secondaries.map(key => this.toClient(key))

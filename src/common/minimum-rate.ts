@@ -5,7 +5,7 @@ export const bytesPerSecondMin = 8_000
 export const msAtMinimumRate = (bytes: number): number => 1_000 * bytes / bytesPerSecondMin
 
 /**
- * Moves the time up to which a transfer has kept the minimum rate, after `bytes` more. It never passes the present, so a fast start
+ * Advances the time up to which a transfer has kept the minimum rate, after `bytes` more. The result is capped at `nowMs`, so a fast start
  * earns no credit.
  */
 export const keptRateUntil = (untilMs: number, bytes: number, nowMs: number): number => Math.min(nowMs, untilMs + msAtMinimumRate(bytes))

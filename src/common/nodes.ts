@@ -20,7 +20,7 @@ interface Labelled {
 
 /** The stores that fail together. */
 export interface StoreGroup<Store> {
-  /** The `host` label; without one the node id, or `store-ID`. */
+  /** The node's name: its `host` label, or else its node id, or else `store-ID`. */
   readonly name: string
   /** The node's stores, in the order given. */
   readonly stores: readonly Store[]

@@ -14,10 +14,7 @@ export interface Client {
 export const isLimited = ({ identity }: Pick<Client, 'identity'>): boolean => identity !== undefined && identity.role !== 'admin'
 export const holderOf = (client: Client): string => isLimited(client) ? `CN=${client.identity!.commonName}` : client.remote
 
-/**
- * A client's share is seven eighths of what is available, so a lone client has nearly the whole table and the next one still finds
- * something.
- */
+/** A client may take 7/8 of the available quota, so a lone client gets nearly all of it and some is left for the next one. */
 export const shareOf = (available: number): number => Math.ceil(available * 7 / 8)
 
 export interface Usage {

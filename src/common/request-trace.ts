@@ -27,7 +27,7 @@ export class RequestTrace {
   readonly spentMs: number[]
   /** When the current stage began, in monotonic time. Initialized as a number so that V8 updates it in place. */
   sinceMs = 0
-  /** See `skipTo`. */
+  /** The total of deliberate delays (`skipTo`), which do not count as the request's latency. */
   skippedMs = 0
   #blocksRead = 0
 
@@ -60,7 +60,7 @@ export class RequestTrace {
 
   end(nowMs: number): void { this.enter(this.#stage, nowMs) }
 
-  /** Call it after `end`. */
+  /** Returns the request's time per stage. Call it after `end`. */
   waterfall(versionsSkipped: number): Waterfall {
     const stages = stageNames.map((name, at) => ({ name, ms: this.spentMs[at]! })).filter(({ ms }) => ms > 0)
     return { totalMs: stages.reduce((sum, { ms }) => sum + ms, 0), stages, blocksRead: this.#blocksRead, versionsSkipped }

@@ -8,7 +8,7 @@ export const isRole = (text: string): text is Role => (roles as readonly string[
 export const includesRole = (held: Role, needed: Role): boolean => roles.indexOf(held) >= roles.indexOf(needed)
 
 interface Routes {
-  /** Request names. */
+  /** The request names of the binary protocol. */
   readonly binary: string
   /** Method names, by service. */
   readonly grpc: Readonly<Record<string, string>>
@@ -18,7 +18,7 @@ interface Routes {
 
 const underPd = (paths: string): string => paths.replace(/\S+/g, '/pd/api/v1/$&')
 
-/** Names are separated by white space. */
+/** The routes that need each role, as lists of names separated by white space. */
 const table: Readonly<Record<Role, Routes>> = {
   // Readers resolve the locks that they meet, and watches hold GC with expiring barriers.
   'read-only': {
@@ -111,7 +111,7 @@ const prefixes = routeEntries.flatMap(([route, role]) => route.endsWith('*') ? [
 export const listedRole = (route: string): Role | undefined =>
   byRoute.get(route) ?? prefixes.find(([prefix]) => route === prefix || route.startsWith(`${prefix}/`))?.[1]
 
-/** A longer GC barrier counts as unlimited. */
+/** The longest TTL of a GC barrier that a non-admin client may set. */
 export const barrierTtlMsMax = 24 * 3_600_000
 
 const loggedRouteLengthMax = 256
@@ -148,7 +148,7 @@ export class Identity {
   /** Gives each non-admin certificate its own namespace of GC barriers, so that it cannot move or drop another service's barrier. */
   barrierOwner(owner: string): string { return this.role === 'admin' ? owner : `${this.commonName}/${owner}` }
 
-  /** The client for which this one forwards a call. It never has a higher role. */
+  /** The identity for a forwarded call: the original client's if the forwarder is an admin, and otherwise the forwarder's own. */
   actingFor(commonName: string, role: Role): Identity {
     return this.role === 'admin' ? new Identity(commonName, role, this.#onDenied) : this
   }

@@ -7,7 +7,7 @@ export class RoundTrip {
   #previous = Infinity
   #sinceMs = -Infinity
 
-  /** undefined until there is a sample. */
+  /** The round-trip time; undefined before the first sample. */
   get ms(): number | undefined { return this.#current === Infinity ? undefined : Math.min(this.#current, this.#previous) }
 
   observe(sentAtMs: number, nowMs: number): void {

@@ -3,7 +3,7 @@ import { tsBytes } from './ts-codec.js'
 /** The prefix under which clients of API V1 keep both raw and transactional keys (gateway/keys/v1-keys.ts). */
 export const sharedSpace = Uint8Array.of(0x78, 0xff, 0xff, 0xfe)
 
-/** Accepts wire keys and engine keys: memcomparable encoding leaves the first eight bytes as they are. */
+/** Whether a wire key or an engine key has the API V1 prefix. Memcomparable encoding leaves the first eight bytes unchanged. */
 export const isInSharedSpace = (key: Uint8Array): boolean => sharedSpace.every((byte, at) => key[at] === byte)
 
 /**

@@ -4,7 +4,7 @@ const waitsMax = 8
 
 /** Decides when a node that failed may get leaders back: after it has responded without a gap for a while. Times are monotonic ms. */
 export class Stability {
-  /** Infinity while the node is failing. */
+  /** The time from which the node counts as stable; Infinity while it is failing. */
   #stableAtMs = -Infinity
   #waitMs = 0
 

@@ -6,7 +6,7 @@ import { limits } from './limits.js'
 export const stagedRowLimits = {
   /** The key limit includes the key's mode and keyspace. */
   keyBytesMax: limits.keyBytesMax + 4,
-  /** Leaves space for the key, which a long value's records hold twice. */
+  /** The value limit leaves space in a Raft entry for the key, which is stored twice for a long value. */
   valueBytesMax: limits.entryBytesMax - (32 << 10),
 } as const
 
@@ -20,7 +20,7 @@ export interface StagedRowRules {
 
 /** Messages of an ImportSST Write stream. */
 export interface WriteBatches {
-  /** Each is an encoded `import_sstpb.WriteBatch`. */
+  /** Encoded `import_sstpb.WriteBatch` messages. */
   readonly batches: readonly Uint8Array[]
   readonly layout: KeyLayout
 }

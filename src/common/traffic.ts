@@ -16,7 +16,7 @@ export interface Traffic {
 }
 
 export const rowLength = 1 + measures.length
-/** A store with more busy regions reports a sample. */
+/** The most regions in one traffic report. A store with more active regions reports a sample. */
 export const trafficRowsMax = 16_384
 
 /** Counts requests by region, between two heartbeats of a store. */

@@ -101,7 +101,7 @@ export interface EngineReader {
  */
 export interface RecordReader {
   read(request: Uint8Array): Uint8Array
-  /** Does a bounded amount of work. */
+  /** The non-blocking form of the read, which does a bounded amount of work. */
   tryRead(request: Uint8Array): Hot<Uint8Array>
   readLater(request: Uint8Array, done: ReadDone<Uint8Array>): PendingRead | undefined
 }
@@ -113,7 +113,7 @@ export const wholeValue = 0x7fff_ffff
 export interface SharedSnapshot { readonly path: string; readonly id: number }
 
 export interface EngineSnapshot extends EngineReader {
-  /** Undefined if only this thread can read the engine. */
+  /** The handle by which other threads read this snapshot; undefined if only this thread can read the engine. */
   readonly shared?: SharedSnapshot | undefined
   /** Idempotent. A later read fails an assertion. Asynchronous reads that have already started still complete. */
   release(): void
@@ -132,7 +132,7 @@ export interface EngineStats {
   readonly rangeTombstones: number
   /** The disk is full. Unflushed data stays in memory and is written when space is available. */
   readonly isOutOfSpace: boolean
-  /** Ranges given to `compact` that are queued or running, and that were given up so far. Absent for the in-memory engine. */
+  /** The number of range compactions that are queued or running, and of those that failed. Absent for the in-memory engine. */
   readonly rangeCompactions?: { readonly pending: number; readonly failed: number }
   /** How long engine calls have blocked the event loop. Undefined for the in-memory engine. */
   readonly calls: EngineCalls | undefined
@@ -212,7 +212,7 @@ export type FileDone<T> = (result: Result<T, StorageError>) => void
 
 /** Sorted rows beside the engine, which survive a restart. Equal rows give an equal size and checksum, however they were written. */
 export interface StagedFile {
-  /** The owner's description. */
+  /** Caller-defined metadata that is stored with the file. */
   readonly label: Uint8Array
   /** The size of the rows as packed records. */
   readonly bytes: number
@@ -235,7 +235,7 @@ export interface StagedFileWriter {
   add(batch: Uint8Array, done: FileDone<undefined>): void
   /** Adds the rows of the SST file at `scratchPath`. */
   convert(file: TikvFile, bytesMax: number, done: FileDone<TikvRange>): void
-  /** The result includes the size of the file so far, as packed records. */
+  /** Adds the rows of ImportSST write batches. `fileBytes` is the size of the file so far, as packed records. */
   addBatches(input: WriteBatches, rules: StagedRowRules, done: FileDone<WrittenRows & { readonly fileBytes: number }>): void
   /** Adds rows of the SST files at the scratch paths. The result is their first engine key beyond the range, if there is one. */
   addBackup(file: BackupFile, rules: StagedRowRules, bytesMax: number, done: FileDone<Uint8Array | undefined>): void
@@ -244,7 +244,7 @@ export interface StagedFileWriter {
   discard(): void
 }
 
-/** Each `done` runs in a later turn, unless the engine closes. */
+/** The engine's staged files. Each `done` runs in a later event-loop iteration, unless the engine closes. */
 export interface IngestFiles {
   /** The sealed files, oldest first. Call it once, before anything else: it deletes unfinished files, and may block on the disk. */
   list(): readonly StagedFile[]
@@ -254,7 +254,7 @@ export interface IngestFiles {
     done: FileDone<{ readonly records: Uint8Array; readonly next: Uint8Array | undefined }>): void
   /** Adds the rows of non-empty files atomically, and keeps the files. Like `StagedRows.ingest`, **it is outside the write order**. */
   ingest(files: readonly StagedFile[], done: FileDone<undefined>): void
-  /** A crash may bring the file back. */
+  /** Deletes a staged file. The deletion is not durable: the file may reappear after a crash. */
   remove(file: StagedFile): void
 }
 
@@ -359,7 +359,7 @@ export interface LogBatch {
 
 /** The log's disk usage. */
 export interface LogSpace {
-  /** All its files, including preallocated space and spare segments. */
+  /** The size of all log files, including preallocated space and spare segments. */
   readonly diskBytes: number
   /** Entries, HardStates and state records that are still needed, as they are on disk. */
   readonly liveBytes: number

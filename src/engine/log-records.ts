@@ -26,7 +26,7 @@ const Kind = { Entry: 1, HardState: 2, State: 3, Compact: 4, Reset: 5, Remove: 6
 
 const scratchBytesMin = 64 << 10
 const scratchBytesKept = 4 << 20
-/** Writing to freshly allocated memory takes milliseconds for each MiB, so a payload of this size is not copied here. */
+/** Payloads of at least this size are not copied into the batch buffer: writing to new memory takes milliseconds per MiB. */
 const gapBytesMin = 1 << 20
 
 /** Packs the operations of a batch into one reused buffer. */

@@ -25,7 +25,7 @@ export interface MemEngineOptions {
   readonly defer: (run: () => void) => void
   /** Like `defer`, for flushes, which may take longer. Default: `defer`. */
   readonly deferFlush?: (run: () => void) => void
-  /** A larger batch, and all that follow it, are applied only when their deferred run comes, as on an apply thread. */
+  /** The largest batch that is applied inline. A larger one, and all queued behind it, are deferred to simulate the apply thread. */
   readonly inlineBytesMax?: number
   /** Simulates a cache miss: if it returns true, a `try…` read returns 'cold'. Default: never. */
   readonly isCold?: () => boolean
@@ -279,7 +279,7 @@ export class MemEngine implements Engine {
     if (ends.length < 2 || bytes <= 0) return undefined
     tree.walk(start, end, true, key => ends.push(key) < 3)
     const half = tree.keyBehind(from + bytes / 2)!
-    // Return at least the second row, and at most the last.
+    // Clamp the split key between the range's second row and its last.
     let middle: Uint8Array | undefined
     tree.walk(half, end, false, key => {
       middle = key

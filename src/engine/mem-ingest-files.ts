@@ -121,7 +121,7 @@ function u32(value: number): Uint8Array {
   return bytes
 }
 
-/** Bit by bit, because this module may import neither the addon nor wire/crc32c.ts. */
+/** Computes CRC-32C bit by bit, because this module may import neither the addon nor wire/crc32c.ts. */
 function crc32c(bytes: Uint8Array): number {
   let crc = -1
   for (const byte of bytes) {

@@ -29,7 +29,7 @@ interface SegmentUse {
   live: number
 }
 
-/** Has the same value as in native/raft_log/raft_log_gc.cc. */
+/** Live records are moved out of old segments only if the log has more segments than this, as in native/raft_log/raft_log_gc.cc. */
 const youngSegments = 2
 const aliveShare = 4
 const movableBytesMax = 256 << 10

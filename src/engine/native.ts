@@ -171,7 +171,7 @@ export function storageError(thrown: unknown): unknown {
 }
 
 const arenaBytesMin = 256 << 10
-/** A larger arena is released when the next small request comes. */
+/** The largest scratch buffer that is kept for reuse. A larger one is released at the next small request. */
 const arenaBytesKept = 4 << 20
 let arena = new Uint8Array(0)
 

@@ -21,7 +21,7 @@ interface RegionState {
   truncatedIndex: number
   truncatedTerm: Term
   lastIndex: number
-  /** Terms change rarely: one item per change. */
+  /** The terms of the entries, run-length encoded because they rarely change. */
   runs: TermRun[]
   hardState: HardState | undefined
   readonly states: Map<LogStateKind, Uint8Array>

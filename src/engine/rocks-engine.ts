@@ -119,7 +119,7 @@ export class RocksEngine implements Engine {
     return this.reads.scanAt(snapshot, options, cancelToken)
   }
 
-  /** Uses the progress that the event loop has been notified of, so that no result depends on the apply thread's timing. */
+  /** Whether submitted batches are pending. It uses only progress reported to the event loop, so thread timing affects no result. */
   get #hasQueued(): boolean { return this.#queued > this.#applied && !this.#failed }
 
   write(batch: Uint8Array): void {

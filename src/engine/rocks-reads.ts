@@ -27,7 +27,7 @@ const readOne = 0
 const readMany = 1
 const readPage = 2
 const readRecords = 3
-/** Larger results are copied even if the caller only borrows them. */
+/** The largest read result that is returned without a copy to a caller that only borrows it. */
 const borrowedBytesMax = 1 << 20
 /** The most deleted keys that one asynchronous page skips, which takes about 50 ms on a read thread. */
 const hiddenKeysMax = 256 << 10

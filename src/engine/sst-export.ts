@@ -9,7 +9,7 @@ import { addon, storageError } from './native.js'
 const layouts = ['txn', 'txnV1', 'raw', 'rawV1', 'rawV1Ttl', 'rawV1AsV2'] as const
 const compressions = ['zstd', 'lz4', 'snappy'] as const
 
-/** `txn` and `raw` keep the stored keys, as TiKV's API V2 does. The others translate those of the V1 view. */
+/** The key format of a backup file. `txn` and `raw` keep the stored keys, as in TiKV's API V2. The others translate API V1 keys. */
 export type FileLayout = (typeof layouts)[number]
 export type FileCompression = (typeof compressions)[number]
 
@@ -28,17 +28,17 @@ export interface FileSetSpec extends FileFormat {
   readonly sinceTs: Ts
   /** If set, no file is built, and the digest of the rows covers only the puts that were committed at this timestamp. */
   readonly digestTs?: Ts | undefined
-  /** Raw rows that have expired by then are left out. */
+  /** The wall time for TTL checks. Expired raw rows are not exported. */
   readonly nowMs: number
   /** The set is full when its keys and values have this size. */
   readonly bytesMax: number
 }
 
 export interface BuiltFile {
-  /** `deletes` is a file of CF write. */
+  /** The kind of rows in the file. A `deletes` file belongs to CF write. */
   readonly part: 'default' | 'write' | 'deletes'
   readonly bytes: Uint8Array
-  /** These three count a row in the file that holds its value, as TiKV does. */
+  /** `rows`, `rowBytes` and `crc64Xor` count each row in the file that holds its value, as TiKV does. */
   readonly rows: number
   readonly rowBytes: number
   readonly crc64Xor: bigint
@@ -47,7 +47,7 @@ export interface BuiltFile {
 }
 
 export interface BuiltSet {
-  /** None of them is empty. */
+  /** The files that were built. None is empty. */
   readonly files: readonly BuiltFile[]
   /** Digests (backup/key-digest.ts) of the keys at `ts` and at `sinceTs`, of the puts or raw rows, and of the versions at both. */
   readonly digests: readonly { readonly keys: number; readonly sum: number }[]
@@ -57,7 +57,7 @@ export interface Step {
   readonly bytesRead: number
   /** Where the step stopped. undefined: at the end of the range. */
   readonly resume: Uint8Array | undefined
-  /** Set if this was the last step. */
+  /** The finished set of files; undefined until the last step. */
   readonly built: BuiltSet | undefined
 }
 

@@ -45,9 +45,9 @@ export interface PrewriteRequest extends PrewriteTxn {
   readonly txnSource: bigint
 }
 
-/** If both are 0, the transaction continues as a plain two-phase commit, whatever the request asked for. */
+/** A prewrite's result. If both timestamps are 0, the transaction uses plain two-phase commit, whatever the request asked for. */
 export interface PrewriteResult {
-  /** For async commit: once all keys are prewritten, the transaction is committed at the greatest of these. */
+  /** For async commit: once all keys are prewritten, the commit timestamp is the greatest `minCommitTs` of all prewrite results. */
   readonly minCommitTs: Ts
   /** The transaction is committed at this timestamp. */
   readonly onePcCommitTs: Ts
@@ -90,7 +90,7 @@ export interface PessimisticRollbackRequest {
   /** The client's keys. If it names none, the keys that a LockScan with this startTs and forUpdateTsMax has found. */
   readonly keys: readonly Uint8Array[]
   readonly startTs: Ts
-  /** Locks of later statements are kept. */
+  /** Pessimistic locks with a higher forUpdateTs belong to later statements, and are kept. */
   readonly forUpdateTs: Ts
 }
 
@@ -102,7 +102,7 @@ export interface BatchRollbackRequest {
 export interface CleanupRequest {
   readonly key: Uint8Array
   readonly startTs: Ts
-  /** The lock is kept if it has not expired by then; 0: it is removed regardless of its TTL. */
+  /** The time for the TTL check: an unexpired lock is kept. 0: the lock is removed regardless of its TTL. */
   readonly currentTs: Ts
 }
 
@@ -110,7 +110,7 @@ export interface TxnHeartBeatRequest {
   readonly primary: Uint8Array
   readonly startTs: Ts
   readonly adviseLockTtl: bigint
-  /** Lets readers pass the locks of a transaction that flushes. 0: unchanged. */
+  /** Raises the minCommitTs of a flushed primary lock, so that older reads can ignore the transaction's locks. 0: unchanged. */
   readonly minCommitTs: Ts
 }
 
@@ -137,7 +137,7 @@ export interface CheckTxnStatusRequest {
 export type CheckTxnAction =
   'NoAction' | 'TTLExpireRollback' | 'LockNotExistRollback' | 'MinCommitTSPushed' | 'TTLExpirePessimisticRollback' | 'LockNotExistDoNothing'
 
-/** Alive if lockTtl > 0, else committed if commitTs > 0, else rolled back unless the action is `LockNotExistDoNothing`. */
+/** A transaction is alive if lockTtl > 0, else committed if commitTs > 0, else rolled back unless the action is `LockNotExistDoNothing`. */
 export interface TxnStatus {
   readonly action: CheckTxnAction
   readonly lockTtl: bigint

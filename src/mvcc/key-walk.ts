@@ -45,7 +45,7 @@ class Cursor {
   }
 }
 
-/** An empty `end` is unbounded. */
+/** Whether `key` is below `end`. An empty `end` is unbounded. */
 const isBelow = (key: Uint8Array, end: Uint8Array): boolean => end.length === 0 || compareBytes(key, end) < 0
 
 /** Iterates over the keys of a range, once each however many versions they have, by merging CF lock and CF write. */

@@ -36,9 +36,9 @@ export interface OpenTxn {
  * timestamp, so all commits up to the oldest start in this index are already in the log. Locks that change no data are ignored.
  */
 export class LockIndex {
-  /** Indexed by engine key, as a string with one character per byte. */
+  /** The transaction that holds each tracked lock, by engine key (a string with one character per byte). */
   readonly #byKey = new Map<string, OpenTxn>()
-  /** Sorted by start timestamp. */
+  /** The open transactions, sorted by start timestamp. */
   readonly #open: OpenTxn[] = []
   /** Set during the initial scan: the keys for which an applied entry supersedes what the scan finds. */
   #newer: Set<string> | undefined = new Set()

@@ -30,7 +30,7 @@ export interface FoundLock {
 }
 
 export interface LockPage {
-  /** May be empty even if more pages follow. */
+  /** The matching locks of this page. There may be none even if more pages follow. */
   readonly locks: readonly FoundLock[]
   /** The start of the next page, or undefined at the end of the range. */
   readonly resume: Uint8Array | undefined

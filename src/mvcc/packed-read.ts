@@ -79,7 +79,7 @@ interface Header {
   readonly sampleStep: number
 }
 
-/** A lock has no commit timestamp, so a read that needs those cannot take values from committed locks. */
+/** The transactions whose locks are read as committed. None if the read needs commit timestamps, which locks do not have. */
 const committedLocks = (at: ReadAt): readonly Ts[] => at.needCommitTs ? noTs : at.committedLocks
 
 const newRequest = (at: ReadAt, bodyBytes: number): Uint8Array =>

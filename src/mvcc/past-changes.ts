@@ -116,7 +116,7 @@ export class PastChanges {
   readonly #end: Uint8Array
   readonly #bytesMax: number
   #start: Uint8Array | undefined
-  /** Sorted, and each at most half as long as the one before: no single step sorts everything. */
+  /** Sorted runs of changes, each at most half as long as the one before, so that no single step has to sort everything. */
   readonly #runs: Entry[][] = []
   /** The last entry that is kept, once the size limit has dropped later ones. */
   #last: Entry | undefined

@@ -26,7 +26,7 @@ export interface KeyRead {
 /** The prefetched records of one key. The bytes are borrowed until the command has run. */
 export interface KeyMemory {
   readonly lock: Uint8Array | undefined
-  /** undefined if the versions were not requested. */
+  /** The key's relevant commit records; undefined if they were not requested. */
   readonly versions: KeyVersions | undefined
   /** The requested row of CF default. Its key ends with the start timestamp. */
   readonly value: Row | undefined

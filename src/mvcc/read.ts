@@ -32,12 +32,12 @@ export interface ReadAt {
 
 export interface GetRead extends ReadAt {
   readonly kind: 'get'
-  /** User keys, not engine keys. */
+  /** The keys to read: user keys, not engine keys. */
   readonly keys: readonly Uint8Array[]
   readonly bytesMax: number
 }
 
-/** Lists the fields explicitly, because spreading `at` would cost a third of a get. */
+/** Builds a GetRead field by field, because spreading `at` would cost a third of a get. */
 export const getRead = (at: ReadAt, keys: readonly Uint8Array[], bytesMax: number): GetRead => ({
   ts: at.ts, isolation: at.isolation, resolvedLocks: at.resolvedLocks, committedLocks: at.committedLocks, isReplicaRead: at.isReplicaRead,
   needCommitTs: at.needCommitTs, kind: 'get', keys, bytesMax,

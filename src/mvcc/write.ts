@@ -139,7 +139,7 @@ export const isBehindFence = (write: Write, readTs: Ts): boolean =>
 
 // ---- Accessors for encoded records. Loops over rows use them to avoid creating objects and bigints. ----
 
-/** @returns a view, or undefined when the value is in CF default */
+/** @returns a view of the commit record's inline value, or undefined if the value is in CF default */
 export const shortValueOf = (record: Uint8Array): Uint8Array | undefined =>
   record[1]! & flag.shortValue ? record.subarray(writeValueAt, writeValueAt + shortValueBytesOf(record)) : undefined
 

@@ -155,7 +155,7 @@ function onVoteResponse(raft: Raft, answer: Message): StepResult {
   } else if (result === 'won' && raft.role === 'preCandidate') {
     campaign(raft, 'election')
   } else if (result === 'won' && raft.tracker.votes.has(raft.id)) {
-    // The own vote shows that the term is durable. Without it a crash could let this node win the same term again, with other entries.
+    // The node's vote for itself proves that the term is durable. Otherwise it could crash and win the same term again, with other entries.
     startLeading(raft)
     broadcastAppend(raft)
   }

@@ -35,7 +35,7 @@ export class RaftLog {
     return term
   }
 
-  /** Known for [firstIndex - 1, lastIndex]: the entry before the first is needed to match appends. */
+  /** The term of an entry in [firstIndex - 1, lastIndex]. The entry before the first is needed to match appends. */
   term(index: number): number | 'compacted' | 'unavailable' {
     const { tailIndex, tailTerm, endIndex } = this.unstable
     if (index > endIndex) return 'unavailable'

@@ -82,7 +82,7 @@ export class Raft {
   heartbeatSince: number
   /** The configured heartbeat interval, unless the caller has lengthened it for an idle leader. */
   heartbeatTicks: number
-  /** See RawNode.deferCommits. */
+  /** Whether a new commit index waits for the next append or heartbeat instead of being broadcast (RawNode.deferCommits). */
   defersCommits = false
   randomizedElectionTicks = 0
   /** Strict guard only: (pre-)votes are refused before this tick. */

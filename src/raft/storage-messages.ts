@@ -63,7 +63,7 @@ export function storageAppendResponse(raft: Raft, snapshot: RaftSnapshot | undef
   return done
 }
 
-/** The message has term 0, because committed entries are valid in every term. */
+/** Builds a StorageApply message. Its term is 0, because committed entries are valid in every term. */
 export function storageApply(raft: Raft, entries: readonly Entry[]): Message {
   const asked = draft(MessageType.StorageApply, raft.id, localApplyThread, 0)
   asked.entries = entries

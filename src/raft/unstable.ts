@@ -34,7 +34,7 @@ export class Unstable {
     return this.snapshot === undefined ? undefined : this.snapshot.meta.index + 1
   }
 
-  /** The end of the whole log, because storage ends just before `offset` when nothing is unstable. */
+  /** The last index of the whole log. That holds without unstable entries too, because storage then ends just before `offset`. */
   get endIndex(): number { return this.offset + this.#entries.length - 1 }
 
   lastIndex(): number | undefined {

@@ -17,7 +17,7 @@ import type { ExpiringRows } from '../store/api.js'
  */
 export const rawMode = 0x72
 export const keyspaceMax = 0xff_ffff
-/** The pseudo keyspace whose prefix is `sharedSpace`. The next number has the prefix that ends that space. */
+/** The pseudo keyspace id for the API V1 prefix (`sharedSpace`). The next id gives that range's exclusive end. */
 export const sharedKeyspace = 0x1ff_fffe
 /** The mode byte and the keyspace, which precede the user key. */
 export const wirePrefixBytes = 4
@@ -227,7 +227,7 @@ export const rawExpiring: ExpiringRows = {
   isExpired: ({ key, value }, nowMs) => key[0] === rawMode && !isTxnValueKey(key.length) && isExpired(value, nowMs),
 }
 
-/** In a Raft entry, a TTL above this stands for 2^32 minus itself, rounded down. That needs the cluster feature `ttlRoundsDown`. */
+/** The largest plain TTL in a Raft entry. A larger value v encodes a `roundedDown` TTL of 2^32 - v (cluster feature `ttlRoundsDown`). */
 export const entryTtlMax = 0xf000_0000
 
 /**

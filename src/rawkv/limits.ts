@@ -5,7 +5,7 @@ import { keyHeaderBytes, keyLengthAt } from '../common/packed-keys.js'
 import type { PackedKeys } from '../common/packed-keys.js'
 import { keyspaceMax, keyspaceOf, rawMode, spaceEnd, wirePrefixBytes } from './codec.js'
 
-/** About 68 years, so that expiry times fit into every language's integers. */
+/** The longest TTL: about 68 years, so that expiry times fit into every language's integers. */
 export const ttlSecondsMax = 0x7fff_ffff
 
 /** A bound may be one byte longer than a key, to express "just after the longest key". */

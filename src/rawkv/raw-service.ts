@@ -178,7 +178,7 @@ class RawService {
     deleteRawRange(this.#store, request, () => this.#isLate(request.context, rpc), result => { respond(result.ok ? done : result) })
   }
 
-  /** The TTL for the Raft entry, whose time may be behind. */
+  /** The TTL to write into the Raft entry. It is padded, because the clock that stamps the entry may be behind. */
   #entryTtl(ttlSeconds: number, { followsTikv }: RpcHandlerContext): number {
     if (ttlSeconds === 0) return 0
     const padded = Math.min(ttlSeconds + this.#ttlClock.paddingSeconds(), entryTtlMax)

@@ -59,7 +59,7 @@ export interface ExpiringRows {
 
 /** The clock for setting and checking TTLs (server/store/cluster-clock.ts). */
 export interface TtlClock {
-  /** Another node's clock has been read. Until then nothing may be deleted or overwritten because it has expired. */
+  /** Whether another node's clock has been read. Until then, no row may be deleted or overwritten for being expired. */
   readonly isConfirmed: boolean
   /** Wall time in ms. A row has expired if its expiry time is not later. */
   nowMs(): number
@@ -346,21 +346,21 @@ export interface StoreDependencies {
   /** A bulk connection to another store (snapshots), undefined while its address is unknown. */
   readonly bulkChannel: (to: StoreId) => RpcChannel | undefined
   readonly pd: StorePd
-  /** If omitted, all stores count as near, stable and equally fit to lead. */
+  /** The locations of the other stores. If omitted, all count as near, stable and equally fit to lead. */
   readonly topology?: Topology
   /** The checksum for Raft snapshots. Default: wire/crc32c.ts, which is several times slower than the addon's. */
   readonly checksum?: Checksum | undefined
   readonly evaluator: ApplyEvaluator
-  /** If omitted, expired rows are not swept. */
+  /** Describes the rows that have a TTL. If omitted, expired rows are not swept. */
   readonly expiring?: ExpiringRows
   /** The clock by which raw keys expire. Default: `localTtlClock`. */
   readonly ttlClock?: TtlClock
-  /** If omitted, old versions are not collected. */
+  /** The MVCC GC rules. If omitted, old versions are not collected. */
   readonly versions?: VersionedRows
   readonly config: StoreConfig
   /** Called for a broken invariant or a disk failure. The process must exit: the store does not resume. */
   readonly onFatal: (error: Error) => void
-  /** If omitted, disk latencies are not measured. */
+  /** Records disk latencies. If omitted, they are not measured. */
   readonly diskTimes?: DiskTimes | undefined
   /** The space on the store's disk, polled about once a second. If omitted, the disk is never considered full. */
   readonly diskSpace?: () => {
@@ -406,7 +406,7 @@ export interface StoreChecks {
   listen(listener: (point: CheckPoint) => void): void
   /** Registers the listener for reads that found a bad record. It may compare the replicas and call `markDamaged`. */
   onBadRecord(listener: (suspect: SuspectReplica) => void): void
-  /** The other replicas are intact and this one is not: PD replaces it. */
+  /** Marks the local replica as damaged, so that PD replaces it. Call it only if the other replicas are intact. */
   markDamaged(suspect: SuspectReplica): void
 }
 
@@ -423,7 +423,7 @@ export interface StoreApi extends RegionStore {
   onShortOfSpace(full: readonly StoreId[], low: readonly StoreId[]): void
   /** PD has a new leader or a new store. The store reports the regions that it leads again, gradually if PD already knows them. */
   onPdForgot(): void
-  /** The owner has changed the store's `config` in place. */
+  /** Call it after changing the store's `config` in place. */
   onConfigChanged(): void
   /** PD's current GC safe point. */
   onSafePoint(safePoint: Ts): void

@@ -96,7 +96,7 @@ export const storeLimits = {
   applyBatchBytesAim: 1 << 20,
   /** Vote requests that are buffered for regions whose split is not applied here yet. */
   parkedMessagesMax: 4096,
-  /** How long such a vote request is buffered. A candidate repeats its request. */
+  /** How long a vote request is buffered for a region whose split is not applied here yet. A candidate repeats its request. */
   parkedMsMax: 10_000,
   /** Per replica, the number of senders outside the known membership whose stores are remembered, for responses. */
   nonMembersMax: 16,
@@ -121,7 +121,7 @@ export const storeLimits = {
   logGcLookAgainMs: 5_000,
   /** Truncating fewer entries is not worth a log record. */
   compactEntriesMin: 256,
-  /** See StoreConfig. */
+  /** The default time for which a store must respond after an outage before leaders are transferred to it. */
   stableMs: 10_000,
   /** A peer that has sent nothing for this long is reported as down. */
   peerDownMs: 10_000,
@@ -133,9 +133,9 @@ export const storeLimits = {
   stopLingerMsMax: 1_000,
   /** A replica that is farther behind is reported as pending. */
   pendingLagEntries: 512,
-  /** A replica that is further behind a read's index rejects the read, because another replica will be faster. */
+  /** A replica that is more than this many entries behind a read's index rejects the read, because another replica will be faster. */
   replicaLagEntriesMax: 100,
-  /** A replica also rejects a read if it does not catch up within this time. */
+  /** A replica rejects a read if it does not reach the read index within this time. */
   replicaWaitMsMax: 1_000,
   /** A region without reads or writes for this long is quiet: its leader lets the lease lapse and sends fewer heartbeats. */
   quietMs: 1_000,

@@ -8,10 +8,10 @@ import type { WriteOptions } from './api.js'
 
 const callbackFailed = (reason: string): StorageError => new RefusedReadError(failed(reason))
 
-/** An exception in the callback of a cold read comes back to that callback as a failed read. */
+/** Wraps the callback of an asynchronous read: if it throws, it is called again with a read error. */
 export const containRead = <T>(env: Env, done: ReadDone<T>): ReadDone<T> => contain(env, done, callbackFailed)
 
-/** These callbacks run inside the store's turn, where an exception would stop the store. */
+/** Wraps a write's callbacks to log their exceptions. They run inside the store's turn, where an exception would stop the store. */
 // Hot path: measure changes with bench txn.
 export function containOptions(env: Env, options: WriteOptions): WriteOptions {
   const { onProposed, onCommitted, onSettled, term, noTxnWriteAfter, mayUseReserve } = options

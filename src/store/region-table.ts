@@ -3,7 +3,7 @@ import { compareBytes } from '../common/bytes.js'
 import type { RegionId } from '../common/ids.js'
 import type { Region } from '../common/region.js'
 
-/** A larger block is split in two. */
+/** The most regions in one block of the table. A larger block is split in two. */
 const blockMax = 256
 
 /** A position between regions, before `blocks[block][at]`. After the last region, block = blocks.length. */
@@ -18,7 +18,7 @@ interface Place {
  * one block, so a store with a hundred thousand regions recovers quickly.
  */
 export class RegionTable {
-  /** No block is empty. */
+  /** The regions in key order, in non-empty blocks. */
   readonly #blocks: Region[][] = []
   readonly #byId = new Map<RegionId, Region>()
 

@@ -93,7 +93,7 @@ export class StoreShared {
   readonly config: StoreConfig
   readonly engine: Engine
   readonly log: RaftLog
-  /** Add peers with `adopt`. */
+  /** The store's peers, by region id. Add them with `adopt`. */
   readonly peers = new Map<RegionId, Peer>()
   readonly timetable = new Timetable<Peer>(() => { this.#onTicksNeeded() })
   /** The peers whose logs have grown since log GC last found them short. */
@@ -146,7 +146,7 @@ export class StoreShared {
   onBadRecord: (suspect: SuspectReplica) => void = () => {}
   /** An older region that overlaps `wanted` and whose Raft snapshot is being received, if any; see SnapshotReceiver. */
   arrivingIn: (wanted: Omit<Region, 'peers'>) => Region | undefined = () => undefined
-  /** Set by Ingests. */
+  /** The hooks for applying ingest entries. `Ingests` sets them. */
   ingests!: IngestHooks
   /** An entry of a consistency check is being applied; see CheckPoints. */
   onCheckPoint: (region: Region, entry: Entry) => void = () => {}

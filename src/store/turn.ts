@@ -41,9 +41,9 @@ interface Responses {
 interface Gathered {
   readonly batch: LogBatch
   sync: boolean
-  /** Delivered when the batch is durable. */
+  /** The Raft responses to deliver when the log batch is durable. */
   readonly after: Responses[]
-  /** Delivered at once, because the state that they promise is already durable. */
+  /** The Raft responses to deliver at once, because the state that they depend on is already durable. */
   readonly now: Responses[]
 }
 
@@ -195,7 +195,7 @@ export class Turn {
     else if (peer.node.hasReady()) this.#gatherReady(peer, work)
   }
 
-  /** What #carryOut does with the messages of a Ready, for a peer whose term, vote and role have not changed. */
+  /** The fast path of #carryOut: processes a Ready of a peer whose term, vote and role have not changed. */
   // Hot path: measure changes with bench targets put-100.
   #carryOutSteady(peer: Peer, { messages, entries, responses, isCommitNew, apply }: SteadyReady, work: Gathered): void {
     for (let at = 0; at < messages.length; at++) this.#send(peer, messages[at]!)

@@ -9,7 +9,7 @@ import type { RequestContext } from '../wire/messages.js'
 export interface RangeRead {
   readonly context: RequestContext
   readonly at: ReadAt
-  /** Sorted and disjoint. The caller checks them against the view's region. */
+  /** The ranges to read, sorted and disjoint. The caller checks them against the view's region. */
   readonly ranges: readonly EngineRange[]
 }
 

@@ -3,7 +3,7 @@ import type { Env } from '../common/env.js'
 interface Waiting { readonly untilMs: number; readonly goOn: (hasCapacity: boolean) => void }
 
 const lookAgainMs = 10
-/** Longer overload is reported to the client. The wait comes first because TiKV's clients back off for seconds on that error. */
+/** How long a command waits out an overload before it fails. Failing at once would make TiKV's clients back off for seconds. */
 const waitMsMax = 1_000
 
 /** Holds commands and their writes while the store is overloaded, which usually lasts only milliseconds. */

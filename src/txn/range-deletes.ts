@@ -10,7 +10,7 @@ interface Deletes {
 
 /** Keeps transactional commands out of a region during an ingest, in the way that a range delete does. */
 export interface RegionBar {
-  /** Whether a range delete has begun, or the leadership has ended, since the bar was set. */
+  /** Whether a range delete has begun, or the leadership has ended, since the ingest began to block commands. */
   isDisturbed(): boolean
   lift(): void
 }
@@ -47,6 +47,6 @@ export class RangeDeletes implements RegionObserver {
     return { lift, isDisturbed: () => this.#regions.get(regionId) !== deletes || deletes.begun !== begun }
   }
 
-  /** The counts can be dropped, because the next leadership begins only when all earlier proposals are visible. */
+  /** Drops the region's range delete counts. That is safe: the next leadership begins only when all earlier proposals are visible. */
   onFollowing(regionId: RegionId): void { this.#regions.delete(regionId) }
 }

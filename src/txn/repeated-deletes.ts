@@ -24,9 +24,9 @@ export class RepeatedDeletes {
   readonly #deletes = new Map<string, Delete>()
 
   /**
-   * A request shares a delete that is not applied yet, because every acknowledged write precedes that in the log. It needs none if the
-   * same delete is the only entry that has been applied since it was proposed.
-   * @returns what to call with the result of a new delete; undefined: none is needed
+   * Deduplicates range deletes. A request joins an identical delete that is not applied yet, because every acknowledged write precedes that
+   * one in the log. No new delete is needed either if the identical one is the only entry applied since its proposal.
+   * @returns the callback for the result of a new delete; undefined if none is needed
    */
   share({ region, term, visibleIndex }: RegionView, { start, end }: KeyRange, done: Done): Done | undefined {
     const name = [region.regionId, term, toHex(start), toHex(end)].join()

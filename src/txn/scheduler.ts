@@ -277,7 +277,7 @@ export class Scheduler {
     })
   }
 
-  /** An exception in `ends` must not make the store call them again: a latch is released exactly once. */
+  /** Proposes a write. Exceptions in its callbacks are caught here, or the store would call them again and release a latch twice. */
   #propose(write: Decided, { free, done }: WriteEnds): void {
     const { env, store, locks } = this.#ports
     const ends = { free: logging(env, free), done: contain(env, done, undetermined) }

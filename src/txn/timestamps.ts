@@ -12,7 +12,7 @@ export type AskTimestamp = (done: (ts: Ts | undefined) => void) => void
 
 /** A timestamp drops the fraction of its millisecond, so PD's clock may be this far ahead of the estimate. */
 const roundingMs = 1
-/** The least delayed sample gives the best estimate, until it is this old: clocks drift, and PD's leader changes. */
+/** How long the PD timestamp with the least delay stays the basis for estimating PD's time. Clocks drift, and PD's leader changes. */
 const sampleKeptMs = 1_000
 /** A timestamp that is at most this far ahead is also accepted when the estimate reaches it, in case PD does not respond. */
 const driftMsMax = 2_000
@@ -126,7 +126,7 @@ export class Timestamps implements RegionObserver {
     return true
   }
 
-  /** A timestamp of PD that another store has passed on. A store that only follows starts from it, so it serves reads when PD fails. */
+  /** Seeds the estimate of PD's time with a timestamp from another store, so that a store without leaders serves reads if PD fails. */
   observe(issued: Ts): void {
     if (this.#known === undefined && issued !== tsZero) this.#learn(issued)
     this.#keepUp()

@@ -20,7 +20,7 @@ type S3Field = 'bucket' | 'prefix' | 'endpoint' | 'region' | 'accessKey' | 'secr
 export interface ExportRange {
   readonly context: RequestContext
   readonly isRaw: boolean
-  /** Clipped to the region. */
+  /** The range to export, which the store clips to the region. */
   readonly start: Uint8Array
   readonly end: Uint8Array
   readonly ts: Ts

@@ -8,7 +8,7 @@ import { protocolVersion } from './messages.js'
 
 const initialBytes = 4 << 10
 const keptBytesMax = 1 << 20
-/** Below this a byte loop beats TypedArray.set. */
+/** Below this many bytes, copying in a loop is faster than TypedArray.set. */
 const loopBytesMax = 32
 const two32 = 0x100000000
 

@@ -5,7 +5,7 @@ import type { RequestContext } from './context.js'
 
 export interface ReplicaVerdict {
   readonly storeId: StoreId
-  /** equal, differs, unreadable or skipped */
+  /** The replica's result in a consistency check: equal, differs, unreadable or skipped. */
   readonly verdict: string
   readonly detail: string
 }

@@ -7,7 +7,7 @@ export interface Member {
   readonly clientUrls: readonly string[]
   readonly peerUrls: readonly string[]
   readonly isLeader: boolean
-  /** voter, learner, awaited or leaving. Older versions omit it. */
+  /** The member's role: voter, learner, awaited or leaving. Older versions omit it. */
   readonly role?: string | undefined
   /** The available member with the highest priority leads. Absent: 0. */
   readonly leaderPriority?: number | undefined

@@ -75,7 +75,7 @@ export interface HoldingLock {
 /** What a store has measured on the connections that it dialled to another store. Bytes count from the start of its process. */
 export interface PeerLink {
   readonly storeId: StoreId
-  /** The lowest of the latest samples. 0: not measured yet. */
+  /** The round-trip time: the lowest of the latest samples. 0: not measured yet. */
   readonly rttMs: number
   /** The bytes sent, after compression. */
   readonly sentBytes: number
@@ -182,7 +182,7 @@ export interface RegionRoute {
 
 export interface StoreHealth {
   readonly storeId: StoreId
-  /** up, unheard, disconnected or down */
+  /** The store's liveness: up, unheard, disconnected or down. */
   readonly liveness: string
   readonly silentMs: number
   readonly isLowSpace: boolean
@@ -292,7 +292,7 @@ export interface Requests extends TxnRequests, BulkRequests, MemberRequests, Mai
   SplitRegion: { readonly context: RequestContext; readonly keys: readonly Uint8Array[] }
   TransferLeader: { readonly context: RequestContext; readonly toStoreId: StoreId }
   ListPeers: { readonly regionId: RegionId }
-  /** slowWithinMs 0: the last hour. */
+  /** Returns a store's request latencies and slow requests. `slowWithinMs` 0 means the last hour. */
   StoreVitals: { readonly slowMax: number; readonly slowWithinMs: number }
   // Requests to PD.
   GetMembers: Empty
@@ -330,10 +330,10 @@ export interface Requests extends TxnRequests, BulkRequests, MemberRequests, Mai
   SetGcBarrier: { readonly owner: string; readonly ts: Ts; readonly reason: string; readonly ttlMs: number }
   RaiseSafePoint: { readonly safePoint: Ts; readonly resetsAge?: boolean | undefined }
   GetPlacement: Empty
-  /** JSON in PD's format (pd/core/rules/placement-json.ts). */
+  /** Sets the placement rules, given as JSON in PD's format (pd/core/rules/placement-json.ts). */
   SetPlacement: { readonly rules: string }
   CheckPlacement: Empty
-  /** An empty value removes a label. */
+  /** Sets labels of a store. An empty value removes the label. */
   SetStoreLabels: { readonly storeId: StoreId; readonly labels: Readonly<Record<string, string>> }
   // Collects what a store knows, to rebuild a lost PD. With generation 0 it changes nothing.
   SurveyStore: { readonly generation: number; readonly afterRegionId: RegionId | 0 }
@@ -446,7 +446,7 @@ export interface Hello {
   readonly protocolVersion: number
   /** The highest protocol version that it supports; undefined if it equals the lowest. */
   readonly protocolVersionMax?: number | undefined
-  /** 0n: not known yet (a client or a store before its first PD contact). Both known and different: connection refused. */
+  /** The cluster id; 0n before a client's or store's first contact with PD. The connection is refused if two known ids differ. */
   readonly clusterId: bigint
   readonly role: 'client' | 'store' | 'pd'
   /** Store id of a store, member id of a PD member, 0 of a client. */

@@ -22,7 +22,7 @@ export interface StoreLoad extends Flow {
   readonly busyPercent?: number | undefined
 }
 
-/** From this `busyPercent`, PD moves load to stores that have less. */
+/** The event loop utilization (`busyPercent`) from which PD moves load to less busy stores. */
 export const busyPercentMin = 80
 /** The most parts of one split by load. */
 export const loadSharesMax = 64
@@ -37,22 +37,22 @@ export interface SchedulerStatus {
   readonly name: string
   readonly isPaused: boolean
   readonly operators: number
-  /** The result of its last run. */
+  /** The result of the scheduler's last run. */
   readonly verdict: string
 }
 
 /** The progress of a store that is being filled or drained. */
 export interface StoreProgress {
   readonly percent: number
-  /** Negative if unknown, because nothing has moved recently. */
+  /** The estimated time left. Negative if unknown, because nothing has moved recently. */
   readonly secondsLeft: number
 }
 
 export interface StoreStatus {
   readonly storeId: StoreId
-  /** preparing, serving, removing or removed */
+  /** The store's state: preparing, serving, removing or removed. */
   readonly state: string
-  /** up, unheard, disconnected or down */
+  /** The store's liveness: up, unheard, disconnected or down. */
   readonly liveness: string
   readonly leaders: number
   readonly regions: number
@@ -77,7 +77,7 @@ export interface SchedulingStatus {
 }
 
 export interface SchedulingRequest {
-  /** add, remove, pause, resume or limit */
+  /** The action to take: add, remove, pause, resume or limit. */
   readonly action: string
   /** The scheduler's name, such as `balance-leader`, `evict-leader-4` or `scatter-range-orders`. pause and resume also accept `all`. */
   readonly scheduler: string
@@ -100,7 +100,7 @@ export interface OperatorRecord {
   readonly reason: string
   readonly steps: readonly string[]
   readonly stepsDone: number
-  /** waiting or running; once finished: done, void, late, replaced or refused */
+  /** The operator's status: waiting or running; once finished: done, void, late, replaced or refused. */
   readonly status: string
   /** Why it is waiting or was refused, if known. */
   readonly detail: string
@@ -138,7 +138,7 @@ interface Nothing { readonly kind?: undefined }
 export interface ScheduleRequests {
   GetScheduling: Nothing
   ChangeScheduling: SchedulingRequest
-  /** An empty list means all regions. */
+  /** Lists the operators of these regions. An empty list means all regions. */
   GetOperators: { readonly regionIds: readonly RegionId[] }
   /** `subject` is region, store or scheduler, and `name` is its id or name. */
   Explain: { readonly subject: string; readonly name: string }

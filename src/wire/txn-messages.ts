@@ -26,14 +26,14 @@ export interface TxnFate { readonly startTs: Ts; readonly commitTs: Ts }
 export interface LockedKeyAnswer {
   readonly exists: boolean
   readonly value: Uint8Array | undefined
-  /** 0 if there was no newer version. */
+  /** Fair locking: the commit timestamp of the newer version despite which the key was locked; 0 if there was none. */
   readonly lockedWithConflictTs: Ts
 }
 
 /** A read that a follower or learner serves, as reported to the leader. */
 export interface ReplicaRead {
   readonly at: ReadAt
-  /** Engine keys. For a range: its start and end, which may be empty. */
+  /** The engine keys that are read. For a range: its start and its end, which may be empty. */
   readonly keys: readonly Uint8Array[]
   readonly isRange: boolean
 }
@@ -69,7 +69,7 @@ export interface TxnRequests {
   KvPrewrite: InRegion & ObtainsTs & PrewriteRequest & { readonly waitMs?: number | undefined }
   /** Only the gateway sets `tag`, and it is not part of the frame. */
   KvPessimisticLock: InRegion & AcquirePessimisticLockRequest & Pick<WaitForEntry, 'tag'> & { readonly waitMs: number }
-  /** Without keys: all pessimistic locks of the transaction in this region. */
+  /** Releases pessimistic locks. Without keys: all that the transaction has in this region. */
   KvPessimisticRollback: InRegion & PessimisticRollbackRequest
   KvTxnHeartBeat: InRegion & TxnHeartBeatRequest
   KvCheckTxnStatus: InRegion & CheckTxnStatusRequest
@@ -77,17 +77,17 @@ export interface TxnRequests {
   KvCommit: InRegion & CommitRequest
   KvCleanup: InRegion & CleanupRequest
   KvBatchRollback: InRegion & BatchRollbackRequest
-  /** The bounds are engine keys. */
+  /** Scans the locks in [start, end) of engine keys. */
   KvScanLock: InRegion & { readonly start: Uint8Array; readonly end: Uint8Array; readonly maxTs: Ts; readonly locksMax: number }
-  /** Without keys: all locks of these transactions in this region. */
+  /** Commits or rolls back the locks of these transactions. Without keys: all of their locks in this region. */
   KvResolveLock: InRegion & { readonly fates: readonly TxnFate[]; readonly keys: readonly Uint8Array[] }
   KvFlush: InRegion & FlushRequest & { readonly waitMs?: number | undefined }
   /** Deletes [start, end) of engine keys with all versions, including raw keys. An empty end means the end of the region. */
   KvDeleteRange: InRegion & { readonly start: Uint8Array; readonly end: Uint8Array }
   KvBufferGet: InRegion & { readonly keys: readonly Uint8Array[]; readonly startTs: Ts }
   /**
-   * Only the gateway in the store's process sets the optional fields. With `latestTs` it continues at older records. With `span`, a
-   * range of engine keys, it gets the commit records of all keys in that range instead.
+   * Returns a key's MVCC records. Only the gateway in the store's process sets the optional fields: `latestTs` continues at older records,
+   * and `span`, a range of engine keys, returns the commit records of all keys in that range instead.
    */
   KvInspect: InRegion & {
     readonly key: Uint8Array; readonly versionsMax: number; readonly latestTs?: Ts
@@ -144,7 +144,7 @@ export interface TxnResponses {
   KvResolveLock: WithKeyErrors
   KvFlush: WithKeyErrors
   KvDeleteRange: { readonly kind?: undefined }
-  /** A deleted key has an empty value. */
+  /** The transaction's flushed writes. A deleted key has an empty value. */
   KvBufferGet: { readonly rows: PackedRows; /** Keys examined. */ readonly keysRead: number }
   /** `at`: an index into `began`. `chain`: the cycle, from the transaction that it waits for back to itself. */
   ReportWaits: { readonly deadlocks: readonly { readonly at: number; readonly chain: readonly WaitForEntry[] }[] }

@@ -26,7 +26,7 @@ export class Inflights {
     return this.#count === this.#messagesMax || (this.#bytesMax !== 0 && this.#bytes >= this.#bytesMax)
   }
 
-  /** Indexes must come in ascending order, and only while not full. */
+  /** Records a sent append. Indexes must be ascending, and the window must not be full. */
   add(index: number, bytes: number): void {
     assert(!this.full, 'no room for another append in flight')
     let at = this.#start + this.#count

@@ -45,7 +45,7 @@ export class ProgressTracker implements AckedIndexes {
     this.limits = limits
   }
 
-  /** A linear search: groups are small, and a store has thousands of them, so a map would waste memory. */
+  /** Finds a member's Progress by linear search. Groups are small and a store has thousands, so maps would waste memory. */
   get(id: number): Progress | undefined {
     const { members } = this
     for (let at = 0; at < members.length; at++) if (members[at]!.id === id) return members[at]

@@ -13,7 +13,7 @@ import { dataFamilies } from '../split/region-size.js'
 
 /** A range below this fraction of the split size is left to the engine's own compactions. */
 const splitShare = 32
-/** The runs for which the compaction of a small remainder is put off: ten minutes by default. */
+/** If dropping files freed most of a range, the rest is compacted only after this many runs: ten minutes by default. */
 const restRuns = 60
 
 type Range = Pick<Region, 'startKey' | 'endKey'>
@@ -43,7 +43,7 @@ interface Holder {
 export class ClearedRanges {
   readonly #holder: Holder
   readonly #cleared: Cleared[] = []
-  /** The ranges that wait for a flush, without those that were cleared again meanwhile: that flush may not cover the second removal. */
+  /** Cleared ranges that wait for a flush. One that is cleared again is removed, because the flush may not cover the second delete. */
   readonly #flushing = new Set<Range>()
   readonly #dropping = new Set<Range>()
   #compactions: { readonly range: Range; readonly dueRun: number }[] = []
@@ -60,7 +60,7 @@ export class ClearedRanges {
     if (bytes >= this.#holder.config.regionSplitBytes / splitShare) this.#cleared.push({ startKey, endKey, bytes })
   }
 
-  /** While this is true, no replica may be created in the range. */
+  /** Whether SST files that overlap the range are being dropped. No replica may be created there meanwhile. */
   isDropping(range: Range): boolean { return [...this.#dropping].some(one => regionsOverlap(one, range)) }
 
   run(): void {

@@ -66,7 +66,7 @@ export class LogGc {
     this.#slice()
   }
 
-  /** Uses the live and pinned bytes, not the disk size: files that are kept for reuse do not shrink when entries are removed. */
+  /** Decides how aggressively to truncate, from the live and pinned bytes. The disk size is no guide: reused files do not shrink. */
   #pinsOf({ liveBytes, pinnedBytes }: LogSpace): Pins {
     const limit = this.#shared.config.logGcBytesLimit
     const now = this.#shared.env.clock.monotonicMs()

@@ -20,7 +20,7 @@ const busyDeadShare = 2
 const busySplitShare = 4
 /** Sampled writes of each kind, per region and run. */
 const samplesMax = 256
-/** Each measurement is an engine call on the event loop. The remaining regions wait for the next run. */
+/** The limit on size estimates per run, because each is an engine call on the event loop. The remaining regions wait for the next run. */
 const measurementsPerRun = 1_024
 const regionsPerRun = 256
 /** A put counts as freeing space if it is small and its key's older value is large. Sizes are known only in blocks of 16 KiB. */
@@ -103,7 +103,7 @@ export class Reclaimer {
     }
   }
 
-  /** The engine's files still hold the dead rows, so its estimates include them. */
+  /** Estimates the dead bytes from the sampled writes. The engine's files still hold the dead rows, so its size estimates include them. */
   #measure(dead: Dead): void {
     const { engine } = this
     const count = ({ cf, start, end }: Span, weight: number, bytesMin = 0): void => {

@@ -18,7 +18,7 @@ export interface DiskSpace {
 
 /** Below 1/n of the reserve, a follower accepts no more entries. The rest is needed for deletes, compactions and a restart. */
 const criticalShare = 4
-/** The upper bound of that threshold, however large the configured reserve is. */
+/** Caps the free space below which a follower refuses entries, however large the configured reserve is. */
 const criticalBytesMax = 2 ** 30
 const criticalBytesOf = (reserveBytes: number): number => Math.min(reserveBytes / criticalShare, criticalBytesMax)
 /** With less than this multiple of the reserve free, a store sends PD a heartbeat every second, and learns of other stores' space. */
@@ -44,7 +44,7 @@ export class DiskWatch {
     this.#reserveBytes = reserveBytes
   }
 
-  /** The data's volume, unless only the Raft log's volume is full: then that one explains why writes are refused. */
+  /** The space of the data volume, or of the Raft log's volume if only that is full, because it then explains why writes are refused. */
   get space(): { readonly capacityBytes: number; readonly availableBytes: number } {
     const shown = this.#isOnlyLogFull ? this.#own?.raftLog : this.#own
     return { capacityBytes: shown?.capacityBytes ?? 0, availableBytes: shown?.availableBytes ?? 0 }
@@ -68,7 +68,7 @@ export class DiskWatch {
 
   get #isDataFull(): boolean { return this.#isEngineFull || this.#isBelow(this.#reserveBytes + (this.#own?.heldBackBytes ?? 0)) }
   get #isOnlyLogFull(): boolean { return this.isFull && !this.#isDataFull }
-  /** A volume for the Raft log alone may be smaller than the reserve, and must not count as full while it is empty. */
+  /** The reserve of a separate Raft log volume: at most half its capacity, so that a small one does not count as full while empty. */
   get #logReserveBytes(): number { return Math.min(this.#reserveBytes, Math.floor((this.#own?.raftLog?.capacityBytes ?? 0) / 2)) }
 
   #isLogBelow(bytes: number): boolean { return (this.#own?.raftLog?.availableBytes ?? Infinity) < bytes }

@@ -2,7 +2,7 @@ import type { Clock } from '../../common/env.js'
 
 /** The latency is the median over this many seconds. */
 const windowSeconds = 5
-/** A latency is reported only if at least this many of those seconds had a measurement. */
+/** A latency is reported only if at least this many seconds of the window had a measurement. */
 const measuredSecondsMin = 3
 
 /**

@@ -59,7 +59,7 @@ export class Quarantine {
   }
 
   /**
-   * A new copy of the replica would probably have the same record, so only the request fails. The replica is replaced only if a
+   * Fails a request that read a malformed record. A new replica would probably have the same record, so this one is replaced only if a
    * consistency check shows that it differs from the others (server/store/bad-records.ts).
    */
   #badRecord(regionId: RegionId, reason: string): ServerError {

@@ -23,20 +23,20 @@ export interface FileUpload {
   readonly valuesScratchPath: string | undefined
   /** Adds packed records (`StagedFileWriter.add`). `done` waits for the store's rate limit. */
   add(records: Uint8Array, done: Done<undefined>): void
-  /** `done` waits for the store's rate limit. */
+  /** Adds the rows of ImportSST write batches. `done` waits for the store's rate limit. */
   addBatches(input: WriteBatches, done: Done<WrittenRows>): void
   convert(file: TikvFile, done: Done<TikvRange>): void
   /** See `StagedFileWriter.addBackup`. */
   addBackup(file: BackupFile, done: Done<Uint8Array | undefined>): void
   /** Makes the file durable. One without rows is dropped. */
   seal(done: Done<StagedFile>): void
-  /** Keeps it from expiring. @returns why a download to its scratch path must stop: it has expired, or the disk is filling up */
+  /** Keeps the upload from expiring. @returns why a download to its scratch path must stop: the upload expired, or disk space is low */
   touch(): string | undefined
   /** Deletes the unfinished file. Idempotent. */
   discard(): void
 }
 
-/** Files that a majority of a region's replicas has. Call exactly one of its functions. */
+/** An ingest whose files are on a majority of the region's replicas. Call exactly one of its methods. */
 export interface PreparedIngest {
   readonly files: readonly StagedFile[]
   /** The key range from the smallest to the largest row of the files. */

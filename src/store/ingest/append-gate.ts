@@ -27,7 +27,7 @@ export class AppendGate {
   constructor(ports: Ports) { this.#ports = ports }
 
   /**
-   * Sees every Raft message. The leader sends the entries that were cut off again, as it does after a loss.
+   * Cuts an incoming append before the first ingest entry whose files are missing. The leader resends the rest, as after a loss.
    * @returns the part that may be stepped, or undefined
    */
   // Hot path: measure changes with bench put.

@@ -46,6 +46,6 @@ export function decodeIngest(data: Uint8Array): IngestEntry {
 
 export const isIngest = ({ type, data }: Entry): boolean => type === EntryType.Normal && data.length > 0 && data[0] === EntryKind.Ingest
 
-/** Whether a replica's next entry is an ingest that takes effect. The members must be those of which a majority had the files. */
+/** Whether the entry is an ingest that takes effect. The epoch must be unchanged, because a majority of those members has the files. */
 export const takesIngest = ({ region, merge }: Shaped, entry: Entry): boolean =>
   isIngest(entry) && merge.merging === undefined && sameEpoch(readEntryHeader(entry.data).epoch, region.epoch)

@@ -1,7 +1,7 @@
 import type { RefusalCode, ServerError } from '../../common/errors.js'
 
 export const ingestLimits = {
-  /** Files that are being written, each with up to three open SST files. */
+  /** The most concurrent uploads. Each has up to three open SST files. */
   uploadsMax: 128,
   filesMax: 65_536,
   filesPerIngestMax: 8_192,
@@ -21,7 +21,7 @@ export const ingestLimits = {
   busyShare: 8,
   /** A replica that waits for a requested snapshot accepts no entries for this long after each response of the leader. */
   pauseMs: 1_500,
-  /** The deleted keys that one replica compares with a file from below the GC safe point. */
+  /** The most deleted keys that a replica checks against a file from below the GC safe point. With more, it rejects the file. */
   deletedKeysMax: 1 << 18,
 } as const
 

@@ -21,11 +21,11 @@ export interface HeldFile {
   touchedAtMs: number
   /** A leader may propose an ingest of the file after this log index, so an entry at or below the index is not the file's last use. */
   promisedAfter: number | undefined
-  /** The file is from before the last restart, so its promises are unknown, and only the log can show that it is not needed. */
+  /** The file predates the last restart. Which leaders rely on it is unknown, so only the log can show that it is not needed. */
   readonly isRecovered: boolean
-  /** This replica has ingested it. */
+  /** Whether this replica has ingested the file. */
   isSpent: boolean
-  /** The local leader is preparing or proposing it. */
+  /** Whether the local leader is preparing or proposing an ingest of the file. */
   isInUse: boolean
   /** The end of the region's log when the file expired. */
   expiredAt: LogIndex | undefined

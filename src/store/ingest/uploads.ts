@@ -155,7 +155,7 @@ export class Uploads {
     return capacityBytes === 0 ? Infinity : availableBytes - this.#keptBytes
   }
 
-  /** A small compressed file can hold any amount of rows. */
+  /** The size limit for the rows converted from one SST file, because a small compressed file can expand to any size. */
   get #convertedBytesMax(): number { return Math.max(0, Math.floor(Math.min(this.#shared.config.stagedBytesMax, this.#spareBytes))) }
 
   #errorOf({ code, message }: StorageError): ServerError {

@@ -55,7 +55,7 @@ export class Lifecycle {
     return record?.state === 'tombstone' ? record : undefined
   }
 
-  /** If this store's last peer of a region was destroyed: the region that absorbed it here, if any did. */
+  /** The tombstone of the region's last local peer, if any. `into` is the region that it was merged into. */
   endOf(id: RegionId): { readonly into?: RegionId | undefined } | undefined { return this.#tombstoneOf(id) }
 
   // --- messages -----------------------------------------------------------------------------------------------------
@@ -122,7 +122,8 @@ export class Lifecycle {
   #onTombstone(peer: Peer, envelope: RaftEnvelope): void {
     if (envelope.to.peerId !== peer.peerId || peer.isInstalling || envelope.epoch.confVer <= peer.confVerKnown) return
     const { type, context } = envelope.message
-    // A context marks a merge, except on a vote: older versions echo the vote request, and that of a transfer has a context.
+    // A tombstone message with a context reports a merge, unless it is a vote: older versions echo the vote request, which has a context
+    // during a leader transfer.
     if (context.length === 0 || votes.has(type)) this.destroy(peer, 'another peer reported that it was removed')
     else if (this.#stalePeers.isFree(peer, context)) this.destroy(peer, 'another peer reported that its region was merged')
   }

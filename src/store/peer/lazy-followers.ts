@@ -8,7 +8,7 @@ import type { StoreShared } from '../shared.js'
 import type { FollowerChoice } from './follower-choice.js'
 import type { Peer } from './peer.js'
 
-/** On a busy machine any follower is overtaken now and then. It is demoted when that happens in this many intervals in a row. */
+/** A follower becomes lazy once a lazy one has overtaken it in this many consecutive intervals. Less is normal on a busy machine. */
 const overtakesMin = 3
 
 /**

@@ -35,12 +35,12 @@ export class Neighbours {
 
   get #nowMs(): number { return this.#shared.env.clock.monotonicMs() }
 
-  /** 0 if it has not been measured. */
+  /** The round-trip time to a store; 0 if it has not been measured. */
   rttMs(id: StoreId): number { return this.#known.get(id)?.rttMs ?? 0 }
   isStable(id: StoreId): boolean { return this.#known.get(id)?.stability.isStable(this.#nowMs) !== false }
   isFailing(id: StoreId): boolean { return this.#known.get(id)?.stability.isFailing === true }
 
-  /** False if either store has no `zone` label. */
+  /** Whether a store is in another zone than this one. False if either has no `zone` label. */
   isInOtherZone(id: StoreId): boolean {
     const { topology, storeId } = this.#shared.deps
     const [own, other] = [topology?.zoneOf(storeId) ?? '', topology?.zoneOf(id) ?? '']
@@ -62,8 +62,8 @@ export class Neighbours {
   onLinkDown(id: StoreId): void { this.#known.get(id)?.stability.failed(this.#nowMs, this.isInOtherZone(id) ? undefined : 0) }
 
   /**
-   * Call it once a second. It counts calls, so a pause of this process is not held against the others.
-   * @returns whether `unstable` has changed
+   * Checks the connections, once a second. Silence is counted in calls, so that a pause of this process does not make other stores look
+   * unstable. @returns whether `unstable` has changed
    */
   patrol(): boolean {
     this.farthestMs = 0

@@ -39,7 +39,7 @@ interface Holder {
 
 const overloaded: ServerError = { kind: 'ServerIsBusy', reason: 'too many reads are holding engine snapshots', backoffMs: 20 }
 const late: ServerError = { kind: 'DeadlineExceeded' }
-/** The error for a read that is older than the history of removals. The client retries. */
+/** The error for a read that cannot be validated, because the row removals since its start are no longer all recorded. It is retried. */
 const forgotten: ServerError = { kind: 'StaleCommand' }
 /** The number of recent removals that are kept, to validate the reads that were in progress. */
 const goneMax = 256

@@ -151,7 +151,7 @@ export class UnsafeRecovery {
     this.#ports.turn.markDirty(peer)
   }
 
-  /** Stops before the peer's own removal, which would delete what may be the last copy. */
+  /** The last index to replay. It stops before the peer's own removal, which would delete what may be the last copy of the region. */
   #replayEnd({ node, regionId: id }: Peer): LogIndex {
     let end = node.committed
     while (end < node.lastIndex) {

@@ -51,7 +51,7 @@ const recipientIsBusy = 'the recipient of the snapshot is busy'
 
 const declined = (reason: string): Outcome => err({ kind: 'InvalidArgument', reason })
 
-/** The recipient would refuse the leader's snapshot too, so the leader backs off instead of sending it. */
+/** Whether a delegated snapshot was refused by its recipient. It would refuse the leader's own too, so the leader backs off. */
 export const isRecipientsRefusal = (error: ServerError): boolean =>
   error.kind === 'EpochNotMatch' || error.kind === 'DiskFull' || (error.kind === 'ServerIsBusy' && error.reason === recipientIsBusy)
 

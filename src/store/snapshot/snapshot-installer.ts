@@ -149,7 +149,7 @@ export class SnapshotInstaller {
 
   #ownOf(peer: Peer): Region[] { return [peer, ...peer.absorbed].flatMap(({ region }) => region ?? []) }
 
-  /** Snapshots that began while compaction kept up may end together, after it has fallen behind. Their files would stop all writes. */
+  /** Delays a large snapshot's ingest while compaction is behind. Several may finish at once, and their files would stall all writes. */
   #awaitCompaction(install: Install, waitedMs = 0): void {
     const { peer: { peerId }, rows: { bytes, region } } = install
     const { backlog, engine } = this.#shared

@@ -21,7 +21,7 @@ export interface ArrivedSnapshot {
 
 interface Incoming extends ArrivedSnapshot {
   readonly envelope: RaftEnvelope
-  /** The sender's estimate. */
+  /** The snapshot's size, as estimated by the sender. */
   readonly totalBytes: number
   bytes: number
   chunks: number
@@ -30,7 +30,7 @@ interface Incoming extends ArrivedSnapshot {
   phase: 'arriving' | 'sealing' | 'complete'
 }
 
-/** A snapshot id is four numbers with separators. */
+/** The length limit of a snapshot id, which consists of four numbers and separators. */
 const snapshotIdLengthMax = 80
 
 const invalid = (reason: string): ServerError => ({ kind: 'InvalidArgument', reason })

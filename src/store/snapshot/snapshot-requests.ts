@@ -32,7 +32,7 @@ export class SnapshotRequests {
 
   get #nowMs(): number { return this.#shared.env.clock.monotonicMs() }
 
-  /** Sees every Raft message. @returns false if it must be dropped */
+  /** Filters incoming Raft messages. @returns false for an append to a replica that has paused to wait for a snapshot */
   // Hot path: measure changes with bench put.
   admits({ regionId, message: { type, commit, to } }: RaftEnvelope): boolean {
     if (this.#paused.size === 0 && type !== MessageType.Heartbeat) return true
@@ -51,7 +51,10 @@ export class SnapshotRequests {
     return false
   }
 
-  /** Call it repeatedly while the replica needs a snapshot. @param stopsAt  it accepts no later entry anyway, and needs no pause */
+  /**
+   * Requests a snapshot from the leader. Call it repeatedly while the replica needs one.
+   * @param stopsAt  the last entry that the replica can accept. If set, appends need not be paused.
+   */
   ask(peer: Peer, stopsAt?: LogIndex): void {
     const { regionId, peerId, leaderRef, node } = peer
     const lastIndex = Math.min(node.lastIndex, stopsAt ?? Infinity) as LogIndex
@@ -69,8 +72,8 @@ export class SnapshotRequests {
   }
 
   /**
-   * A heartbeat commits entries that a replica lost in an interrupted installation. The leader sends another snapshot by itself only if
-   * it has truncated those entries, which it need not have if the first snapshot was requested.
+   * Requests another snapshot if heartbeats keep committing entries that the replica lost in an interrupted installation. The leader sends
+   * one by itself only if it has truncated those entries, which it may not have if the first snapshot was requested.
    */
   #onLogLost(peer: Peer): void {
     const sinceMs = this.#wipedAtMs.get(peer)

@@ -122,7 +122,7 @@ export class SnapshotSender {
     return { region: decodeRegion(record), merge, ...decodeApplyState(applied) }
   }
 
-  /** Starts the transfer for one of Raft's Snapshot messages, or with a mandate, for one of the leader's. */
+  /** Starts the transfer for a Raft Snapshot message. With `delegation`, this replica sends it on the leader's behalf. */
   send(peer: Peer, message: Message, delegation?: Delegation): void {
     const giveUp = (): void => {
       if (delegation === undefined) this.#report(peer, message.to, false)
@@ -342,8 +342,8 @@ class SendJob implements StandbyJob {
   }
 
   /**
-   * Call it once a second. If a chunk takes longer than that, an empty one overtakes it, so that the receiver keeps the snapshot.
-   * An older receiver gets it after chunk 0, and ignores it as a duplicate.
+   * Sends an empty chunk if a real one has been in flight since the last call, so that the receiver does not time the snapshot out. Call it
+   * once a second. An older receiver gets the empty chunk after chunk 0, and ignores it as a duplicate.
    */
   keepAlive(): void {
     const [before, { channel, snapshotId }] = [this.#oldest, this.#parts]

@@ -3,9 +3,9 @@ import type { Random } from '../../common/env.js'
 import type { KeyRange } from '../../common/key-range.js'
 import { loadSharesMax, loadSplitSecondsMax } from '../../wire/schedule-messages.js'
 
-/** Candidates are collected for whole seconds: until there are `enough`, or for `secondsMax`. */
+/** Candidate split keys are collected in whole seconds, until there are `enough` or `secondsMax` have passed. */
 const candidates = { enough: 512, max: 2_048, secondsMax: 2 }
-/** Counting ends when the smallest part has `perPart` requests, which puts its size within a few percent. */
+/** Requests are counted until the split's smallest part has `perPart` of them, which measures its load to within a few percent. */
 const counting = { perPart: 1_500, secondsMin: 2, requestsMin: 50 }
 /** A split key is used only if each part gets at least this share of the load that was requested for it. */
 const partShareMin = 0.5
@@ -21,7 +21,7 @@ export class LoadDivider {
   readonly #boundaryOf: (sampled: Uint8Array) => Uint8Array | undefined
   #phase: 'collecting' | 'pausing' | 'counting' = 'collecting'
   #keys: Uint8Array[] = []
-  /** Element i counts the requests below key i, from key i - 1. */
+  /** Element i is the number of requests for keys in [keys[i - 1], keys[i]). */
   #counts = new Float64Array(0)
   #requests = 0
   #seconds = 0

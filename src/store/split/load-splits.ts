@@ -52,7 +52,10 @@ export class LoadSplits {
     } else if (!wasStreaming && load.isStreaming(this.#regionWritesMin)) this.#paceCommits(peer)
   }
 
-  /** A read of a whole region is the store's own work, or a follower's request for a read index: the follower counts those reads. */
+  /**
+   * Counts a read towards the region's load. Whole-region reads are skipped: they are internal, or read index requests from a follower,
+   * which counts those reads itself.
+   */
   countRead(peer: Peer, range: KeyRange): void { if (range.isWhole !== true) this.count(peer, range) }
 
   /** Starts to sample the region's requests, and then splits it in these proportions if its load allows that. */
@@ -123,7 +126,7 @@ export class LoadSplits {
     })
   }
 
-  /** A read that fails or finds the read pool full counts as no row: the split is considered again if the load lasts. */
+  /** Calls `then` if the range has a row. A failed read or a full read pool counts as none: the split is retried if the load lasts. */
   #ifAnyRow(start: Uint8Array, end: Uint8Array, then: () => void, family = 0, from = start): void {
     const cf = dataFamilies[family]
     if (cf === undefined) return

@@ -62,7 +62,7 @@ export class Splits {
     this.split({ regionId, epoch, peerId, timeoutMs: 0 }, keys, done, true)
   }
 
-  /** A split into an id that exists could never be applied, and would stop every replica of the region. */
+  /** Whether this store already knows the region id. A split that reused it could not be applied, and would stop every replica. */
   #isUsed(id: RegionId): boolean {
     const { peers, log, env } = this.#shared
     const isUsed = peers.has(id) || log.state(id, LogStateKind.Region) !== undefined

@@ -4,15 +4,17 @@ import type { EngineStats } from '../../engine/api.js'
 import type { StoreConfig } from '../api.js'
 
 export const backlogLimits = {
-  /** A compaction of level 0 starts at 12 files at the latest, and RocksDB delays all writes at 28 (native/engine/engine.cc). */
+  /**
+   * Throttling starts above this many level-0 files. RocksDB starts compacting by 12, and delays writes at 28 (native/engine/engine.cc).
+   */
   level0FilesMin: 16,
   level0FilesMax: 28,
   /** Pending compaction bytes count from this share of the limit at which writes are rejected. */
   pendingShareMin: 0.5,
-  /** The rate of proposals falls geometrically between these, as the backlog grows from its first sign to a stall. */
+  /** The proposal rate limit falls geometrically from the maximum to the minimum as the compaction backlog approaches a write stall. */
   bytesPerSecondMax: 64 << 20,
   bytesPerSecondMin: 256 << 10,
-  /** A writer that was idle may catch up by this much. */
+  /** How much unused time the rate limiter saves up for a burst. */
   burstMs: 100,
   pauseMsMin: 2,
   /** The longest pause: below the time for which a transfer, split or merge waits for the writes of observers. */
@@ -77,7 +79,7 @@ export class CompactionBacklog<Peer> {
     this.#paidAtMs = Math.min(Math.max(this.#paidAtMs, nowMs - burstMs) + 1_000 * bytes / bytesPerSecond, nowMs + pauseMsMax)
   }
 
-  /** A pause begins only between turns, so that every waiting region proposes after each pause. */
+  /** Pauses proposals if they exceed the rate limit. Pauses begin only between turns, so every waiting region proposes after each one. */
   onTurnEnd(): void {
     if (this.#level === 0 || this.#isPausing) return
     const pauseMs = Math.floor(this.#paidAtMs - this.#ports.clock.monotonicMs())

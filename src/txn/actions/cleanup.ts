@@ -64,5 +64,5 @@ export function rollbackKey(view: KeyView, { startTs, currentTs, isProtected }: 
 
 const physicalBits = 18n
 
-/** Uses bigint arithmetic, because a TTL may be any 64-bit value. */
+/** Whether the lock's TTL has expired at `currentTs`. It uses bigint arithmetic, because a TTL may be any 64-bit value. */
 export const isExpired = (lock: Lock, currentTs: Ts): boolean => (lock.startTs >> physicalBits) + lock.ttl < currentTs >> physicalBits

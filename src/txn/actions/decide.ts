@@ -39,7 +39,7 @@ export interface Decision<Value> {
   readonly modifies: readonly Modify[]
   readonly released: readonly ReleasedLock[]
   readonly acquired: readonly AcquiredLock[]
-  /** Already visible to readers. The caller must unlock them when `modifies` are in the engine or can no longer be applied. */
+  /** Memory locks that readers already see. The caller must unlock them when `modifies` are in the engine or can no longer be applied. */
   readonly memoryLocks: readonly MemoryLock[]
 }
 
@@ -51,7 +51,7 @@ export interface Undecided {
 
 export interface Fetched {
   readonly reads: readonly KeyRead[]
-  /** One result per read. */
+  /** The prefetched records, one item per read. */
   readonly memory: readonly KeyMemory[]
 }
 

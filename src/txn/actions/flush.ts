@@ -12,7 +12,7 @@ import { checkMutations, keepValue, lockTypes } from './prewrite.js'
 import { requiresAbsence } from './prewrite-key.js'
 import type { Free } from './prewrite-key.js'
 
-/** The final size is unknown, so use the maximum, which makes clients resolve the locks region by region. */
+/** The `txnSize` of flushed locks. The final size is unknown, and the maximum makes clients resolve the locks region by region. */
 const unknownTxnSize = 0xffff_ffff_ffff_ffffn
 
 /** Prewrites part of a large transaction, so that the client can drop it from its buffer. */

@@ -32,7 +32,10 @@ export const ingest: Action<IngestRequest, undefined> = {
   },
 }
 
-/** Lock and Rollback records send readers straight to the last change that they know of, so a version below them would stay hidden. */
+/**
+ * The commit timestamp at which to store an ingested version. If it is the key's newest change, it goes above any Lock and Rollback
+ * records, because their last-change pointers would make readers skip it.
+ */
 function positionOf(view: KeyView, commitTs: Ts): Ts {
   const { newestTs } = view
   if (newestTs < commitTs) return commitTs

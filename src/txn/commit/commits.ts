@@ -43,7 +43,7 @@ export class Commits {
     this.#runAlone(one)
   }
 
-  /** A missing lock and record prove a failure only above the GC safe point. Below it, an earlier attempt may have committed. */
+  /** Runs one commit. At or below the GC safe point, TxnLockNotFound becomes BelowSafePoint: an earlier attempt may have committed. */
   #runAlone({ request, untilMs, respond }: Commit, ended?: () => void): void {
     const done = (result: Result<Outcome<undefined>, ServerError>): void => {
       ended?.()

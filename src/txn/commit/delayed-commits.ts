@@ -10,7 +10,7 @@ export const commitDelays = {
   /** After this time, a region's delayed commits join its next prewrite. */
   minMs: 20,
   maxMs: 50,
-  /** A region is busy if it had two prewrites within this time. In any other, a commit would have nothing to share. */
+  /** A region is busy if it had two prewrites within this time. Elsewhere, a delayed commit would find no Raft entry to share. */
   busyMs: 100,
   /** The limit on the delayed keys of a region. */
   keysMax: 256,
@@ -38,7 +38,7 @@ export type RunCommits = (commits: readonly Commit[], done: () => void) => void
 /** A range of engine keys. An empty `end` is unbounded. */
 interface Range { readonly start: Uint8Array; readonly end: Uint8Array }
 
-/** Times are monotonic. */
+/** The delayed commits of one region. Times are on the monotonic clock. */
 class RegionCommits {
   lastPrewriteMs = -Infinity
   secondLastPrewriteMs = -Infinity

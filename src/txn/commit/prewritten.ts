@@ -3,7 +3,7 @@ import type { Ts } from '../../common/ids.js'
 import { tsZero } from '../../common/ts-codec.js'
 import type { CommitRequest, PrewriteRequest } from '../../mvcc/commands.js'
 
-/** Beyond this many transactions all are forgotten, which only keeps their commits from being delayed. */
+/** The most transactions tracked. Beyond it all are forgotten, which is safe: their commits just run without a delay. */
 const txnsMax = 16_384
 
 interface Txn {

@@ -150,7 +150,7 @@ class VersionIngest {
     else this.#prepared.propose(() => { this.#end() }, this.#done)
   }
 
-  /** Nothing was ingested, even if the outcome of a preparatory write is unknown. */
+  /** Fails the ingest. Nothing was ingested, so `Undetermined` from a preparatory write becomes a retryable ServerIsBusy. */
   #fail({ error }: Result<unknown, ServerError> & { readonly ok: false }): void {
     if (this.#hasEnded) return
     this.#prepared.cancel()

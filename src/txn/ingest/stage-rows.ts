@@ -27,7 +27,7 @@ interface Stream {
   lastKey: Uint8Array
 }
 
-/** Leaves space for the key, which a long value's records hold twice, in a Raft entry or a page of a snapshot. */
+/** The value limit leaves space in a Raft entry or a snapshot page for the key, which is stored twice for a long value. */
 const stagedValueBytesMax = limits.entryBytesMax - (31 << 10)
 
 const invalid = (reason: string): Result<never, ServerError> => err({ kind: 'InvalidArgument', reason })

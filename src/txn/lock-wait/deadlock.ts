@@ -6,7 +6,7 @@ interface Edge extends WaitForEntry { readonly storeId: StoreId }
 
 /** The wait-for graph, which detects whether a new wait would close a cycle. It is pure: the caller adds and removes the waits. */
 export class WaitGraph {
-  /** Indexed by the waiting transaction, which may wait for several keys at once. */
+  /** The edges of the wait-for graph, by waiting transaction. One transaction may wait for several keys at once. */
   readonly #edges = new Map<Ts, Edge[]>()
   #count = 0
 

@@ -27,7 +27,7 @@ interface Open {
 const waitersMax = 65_536
 /** The longest wait of one request, because its client may be gone. A client that wants to wait longer retries. */
 const waitMsMax = 20_000
-/** A waiting prewrite or flush keeps its values in memory. */
+/** The longest lock wait of a prewrite or flush. It is short, because the request's values stay in memory meanwhile. */
 const writeWaitMsMax = 1_000
 const overloaded = err<ServerError>({ kind: 'ServerIsBusy', reason: 'too many transactions are waiting for locks', backoffMs: 100 })
 
@@ -38,7 +38,7 @@ export class LockRequests {
   readonly #env: Env
   readonly #waits: LockWaits
   readonly #reports: WaitReports
-  /** Indexed by start timestamp and key. */
+  /** The lock requests in progress, by start timestamp and key. */
   readonly #open = new Map<string, Set<Open>>()
 
   constructor(env: Env, waits: LockWaits, reports: WaitReports) {

@@ -10,7 +10,7 @@ import type { TxnReads } from './txn-reads.js'
 type Respond<N extends RpcName> = (result: RpcResult<N>) => void
 type Done<Value> = (result: Result<Value, ServerError>) => void
 
-/** The responses of a store that has obtained no timestamp. */
+/** The empty responses to `obtainsTs` reads for which the store could not get a timestamp. */
 export const noGet = { ...nothingRead, errors: [], keysRead: 0 }
 export const noScan = { ...nothingRead, errors: [], resume: undefined }
 

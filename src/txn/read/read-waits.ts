@@ -8,7 +8,7 @@ type Respond = (result: RpcResult<'KvGet'>) => void
 
 /** The longest total wait of a read. An older lock may be abandoned, and the client has to resolve it. */
 export const readWaitMsMax = 250
-/** Further reads return the lock at once. */
+/** The most reads that may wait for locks. Further reads return the Locked error at once. */
 export const waitingReadsMax = 4_096
 
 /**
@@ -49,7 +49,7 @@ export class ReadWaits {
     if (this.#count > 0) for (const wake of this.#byKey.get(textKey(key)) ?? []) wake()
   }
 
-  /** The minimum commit timestamp of an async commit dates from its prewrite. */
+  /** How much longer a read may wait for an async commit lock. The lock's age is that of its minCommitTs, which the prewrite set. */
   #patienceMs(error: KeyError): number {
     return error.kind === 'Locked' && error.lock.useAsyncCommit ? readWaitMsMax - this.#ageMs(error.lock.minCommitTs) : 0
   }

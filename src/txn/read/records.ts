@@ -56,7 +56,7 @@ class HotRecords implements RecordSource {
   }
 }
 
-/** A page may end among deleted rows without having found any. Callers take an empty page for the end, so this one continues. */
+/** Scans until it finds a row or the range ends. The engine may return an empty page among tombstones, which callers take for the end. */
 function scanOn(reader: EngineReader, options: ScanOptions, done: Fetched<ScanPage>, blocksBefore = 0): PendingRead | undefined {
   return reader.scanLater(options, (result, blocksRead = 0) => {
     const blocks = blocksBefore + blocksRead

@@ -226,7 +226,7 @@ export class TxnReads {
   }
 }
 
-/** The encoding keeps the order, so only the smallest and the largest key need it. */
+/** The engine key range that covers the keys. Encoding preserves order, so only the smallest and the largest key are encoded. */
 function engineRangeOf(keys: readonly Uint8Array[]): KeyRange {
   let smallest = keys[0]!
   let largest = smallest

@@ -149,7 +149,7 @@ export class ResolvedTs implements RegionObserver {
     return this.#below(led, ts)
   }
 
-  /** `ts`, or less while an async commit is in flight. */
+  /** Lowers `ts` below the earliest commit timestamp of the async commits in flight; undefined until the initial lock scan ends. */
   #below({ region: { startKey, endKey }, locks }: LedRegion, ts: Ts): Ts | undefined {
     if (!locks.isComplete) return undefined
     const earliest = this.#concurrency.earliestCommitTs(startKey, endKey)

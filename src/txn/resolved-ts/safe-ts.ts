@@ -34,7 +34,7 @@ interface Fact {
 interface Known {
   readonly source: Source
   readonly change: SafeTsChange
-  /** The previous fact, which may need fewer applied entries. */
+  /** The previous safe timestamp and its index, which a lagging replica may already have applied. */
   readonly before: Fact
 }
 

@@ -184,7 +184,7 @@ export class WatchAnswers {
     this.#fill(watched, part, Cf.Write, done, withShort => { this.#fill(watched, withShort, Cf.Default, done, respond) })
   }
 
-  /** Reads the values that are in one column family. The part ends before the first that was not read. */
+  /** Reads the changes' values from one column family. The result ends before the first change whose value was not read. */
   #fill(watched: Watched, part: Part, cf: Cf, fail: AnswerWatch, done: (part: Part) => void): void {
     const isWanted = (change: Change): boolean => isUnread(change) && isLong(change) === (cf === Cf.Default)
     const keys = part.changes.filter(isWanted).slice(0, valuesMax)

@@ -194,7 +194,7 @@ export class WatchHub implements RegionObserver {
     if (isNeedy(region)) this.#soon()
   }
 
-  /** A watcher that is behind the ingested versions gets them from the engine. */
+  /** Restarts the region's change log, so that watchers get the ingested versions from the engine. */
   onIngested(regionId: RegionId): void {
     const region = this.#regions.get(regionId)
     if (region !== undefined) restartLog(region)
