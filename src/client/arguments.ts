@@ -121,7 +121,7 @@ function checkKeyBytes(key: Uint8Array, max: number): void {
 
 const rangeFields: ReadonlySet<string> = new Set(['start', 'end', 'prefix'])
 
-/** A misspelt bound must not be read as "unbounded", which could delete everything. */
+/** Rejects a malformed range or an unknown field: a misspelt bound would be read as "unbounded", which could delete everything. */
 function checkRangeShape(range: KeyRangeInput): void {
   if (typeof range !== 'object' || range === null || Array.isArray(range) || ArrayBuffer.isView(range)) {
     throw new InvalidArgumentError(`a range must be { start, end } or { prefix }, not ${describe(range)}`)
@@ -151,7 +151,7 @@ export function toWireRange(keyspace: number, range: KeyRangeInput): { start: Ui
   return { start, end: equalBytes(end, whole.start) ? whole.end : end }
 }
 
-/** A prefix of only 0xff bytes has no successor within its keyspace. */
+/** The end of a prefix's range. A prefix of only 0xff bytes has no successor, so its range ends with the keyspace. */
 function prefixEndOf(start: Uint8Array, wholeEnd: Uint8Array): Uint8Array {
   const userKey = start.subarray(wirePrefixBytes)
   return userKey.every(byte => byte === 0xff) ? wholeEnd : prefixEnd(start)
@@ -218,7 +218,7 @@ export function checkSignal(signal: AbortSignal | undefined): void {
   throw new InvalidArgumentError(`signal must be an AbortSignal, not ${describe(signal)}`)
 }
 
-/** Without this check, options that are not an object would be silently ignored. */
+/** Rejects options that are not an object, which would otherwise be silently ignored. */
 export function checkOptions(options: object | undefined): void {
   if (options === undefined || (typeof options === 'object' && (options as object | null) !== null)) return
   throw new InvalidArgumentError(`options must be an object, not ${describe(options)}`)

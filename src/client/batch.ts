@@ -29,7 +29,7 @@ interface Group {
   last: Uint8Array
 }
 
-/** The division of keys into requests. It is interrupted where a route has to come from PD. */
+/** The state of grouping a batch's keys into requests. Grouping pauses while a route is fetched from PD. */
 interface Plan {
   readonly sorted: Part
   readonly groups: Group[]

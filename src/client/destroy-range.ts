@@ -69,7 +69,7 @@ async function boundariesIn(pd: PdClient, { start, end }: EngineRange): Promise<
   }
 }
 
-/** A part is one region, unless it has split in the meantime. @returns the failure, if any */
+/** Deletes one part of the range: a single region, unless that has split in the meantime. @returns the failure, if any */
 async function destroyPart(router: Router, { start, end }: EngineRange, progress: Progress): Promise<KarstError | undefined> {
   for (let from = start; end.length === 0 || compareBytes(from, end) < 0;) {
     const leftMs = Math.ceil(progress.deadlineMs - router.nowMs)

@@ -20,7 +20,7 @@ export interface DetourParts {
   readonly onRequest: () => void
 }
 
-/** A tunnel needs two handshakes. */
+/** The timeout of a ping that probes a route. It allows for the two handshakes of a tunnel. */
 const searchMsMax = 4_000
 /** The pause between searches, and between checks of the direct path while a tunnel is in use. */
 const againMs = 1_000

@@ -20,7 +20,7 @@ export class LocalStores {
   /** A store's estimate of PD's time. */
   time(): Promise<Ts | undefined> { return this.#first('Ping', { sentAtMs: 0 }, ({ pdTime }) => pdTime) }
 
-  /** Queries all of them. Never rejects. @returns the first result, or undefined when none has one */
+  /** Queries all local stores. Never rejects. @returns the first result, or undefined if no store has one */
   async #first<N extends RpcName, T>(
     name: N, request: Requests[N], pick: (response: Responses[N]) => T | undefined,
   ): Promise<T | undefined> {

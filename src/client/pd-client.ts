@@ -94,7 +94,7 @@ class RemotePdClient implements PdClient {
     throw new PdUnavailableError(this.#isClosed ? `${name}: the PD client is closed` : `${name}: ${reason ?? this.#leader.whyNone}`)
   }
 
-  /** The search is shared with other calls and has its own timeout. This call waits for it until its deadline. */
+  /** Waits for the search for PD's leader, at most until the deadline. The search is shared with other calls, and has its own timeout. */
   #findLeader(deadlineMs: number): Promise<boolean> {
     const search = this.#leader.find()
     const leftMs = deadlineMs - this.#nowMs
@@ -128,7 +128,7 @@ class RemotePdClient implements PdClient {
     return most * (0.5 + 0.5 * this.#env.random.float())
   }
 
-  /** Ends early when the client is closed. */
+  /** Sleeps for `delayMs`, or until the client is closed. */
   #sleep(delayMs: number): Promise<void> {
     if (this.#isClosed) return Promise.resolve()
     return new Promise(resolve => {

@@ -49,7 +49,7 @@ const searchGraceMs = 20
 /** If requests are pending and the leader has not responded for this long, the other members are asked who leads. */
 const silentMsMax = 500
 const silentAgainMs = 200
-/** The first requests of a process are slow for other reasons than distance. */
+/** The samples needed before the round-trip time to PD is reported, because a process's first requests are slow at any distance. */
 const samplesMin = 3
 /** A recurring warning is logged at most this often. */
 const warnAgainMs = 30_000
@@ -68,7 +68,7 @@ export class PdLeader {
   forwardedRequests = 0
   #addresses: readonly string[]
   #leader: string | undefined
-  /** Accepted again only if it names itself, because the others keep naming a dead leader until they elect a new one. */
+  /** The leader that last failed. It is followed again only if it names itself: other members name a dead leader until an election. */
   #failedLeader: string | undefined
   #clusterId = 0n
   #generation: number

@@ -14,7 +14,7 @@ import type { Place } from './route-finder.js'
 import type { Router } from './router.js'
 
 export interface ScanShape {
-  /** Wire keys. Both bounds are set. */
+  /** The scan's bounds, as wire keys. Neither is open. */
   readonly start: Uint8Array
   readonly end: Uint8Array
   readonly rowsMax: number
@@ -83,7 +83,7 @@ class Pages implements AsyncIterableIterator<Row[], undefined> {
 
   [Symbol.asyncIterator](): this { return this }
 
-  /** Calls must not overlap. */
+  /** Fetches the next non-empty page. Calls must not overlap. */
   async next(): Promise<IteratorResult<Row[], undefined>> {
     while (this.#left > 0 && compareBytes(this.#start, this.#end) < 0) {
       const rows = this.#shape.isReverse ? await this.#down()

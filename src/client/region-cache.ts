@@ -18,7 +18,7 @@ export class Route {
   isCurrent = true
   /** The number of consecutive attempts that found no leader. */
   misses = 0
-  /** When its replicas were last fetched to look for a nearer one. */
+  /** When the region's replicas were last fetched to look for a nearer one. */
   reviewedAtMs = -Infinity
   /** Rotates through the peers while no leader is known. */
   #next = 0

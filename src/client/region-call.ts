@@ -163,7 +163,7 @@ export class RegionCall<N extends RpcName> {
     })
   }
 
-  /** Every second attempt goes to the leader. */
+  /** Chooses the peer for a replica read. Returns undefined to use the leader, as every second attempt does. */
   #replicaOf(route: Route): PeerRef | undefined {
     const { readFrom = 'leader' } = this.#settings
     if (readFrom === 'leader') return undefined

@@ -112,7 +112,7 @@ export class Router {
     })
   }
 
-  /** Ends early when the signal aborts or the client is closed. The caller's next step reports that. */
+  /** Sleeps for `ms`, or until the signal aborts or the client is closed. The caller's next step reports the interruption. */
   sleep(ms: number, signal: AbortSignal | undefined): Promise<void> {
     const { env, aborts, pool } = this.#parts
     if (pool.isClosed) return Promise.reject(new ClosedError())

@@ -247,7 +247,7 @@ export class StorePool {
     return this.#refresh
   }
 
-  /** A client with a location can start while its zone is cut off from PD's leader, and serve stale reads. */
+  /** Fetches the store list. A new client with labels falls back to any PD member, so it can do stale reads without PD's leader. */
   #fetchStores(): Promise<readonly StoreMeta[]> {
     const { env, pd, pd: { path }, labels = {} } = this.#options
     if (!this.isEmpty || path === undefined || Object.keys(labels).length === 0) return pd.getStores()

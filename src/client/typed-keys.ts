@@ -9,7 +9,7 @@ type Elements<T extends readonly unknown[]> = { readonly [at in keyof T]: KeyEle
 type Head<T extends readonly unknown[]> =
   T extends readonly [infer First, ...infer Rest] ? readonly [] | readonly [First, ...Head<Rest>] : readonly []
 
-/** Sorts after every element that could follow. */
+/** The suffix that turns a key prefix into the end of its range: it sorts after every encoded element. */
 const afterAll = Uint8Array.of(0xff)
 
 /**

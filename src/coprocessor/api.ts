@@ -81,7 +81,7 @@ export interface CoprocessorSettings {
   /** Tasks that may be queued or running. */
   readonly tasksMax: number
   readonly taskMemoryBytesMax: number
-  /** 0 turns the column cache off. */
+  /** The capacity of the column cache. 0 turns the cache off. */
   readonly cacheBytes: number
 }
 

@@ -22,7 +22,7 @@ import type { PageRequest, RowPage } from './scan/row-pages.js'
 export interface CoprocessorOptions {
   readonly env: Env
   readonly settings: CoprocessorSettings
-  /** Undefined until the store serves. */
+  /** Returns the store's interface for range reads; undefined until the store is serving. */
   readonly reads: () => RangeReads | undefined
 }
 
@@ -36,7 +36,7 @@ interface Running {
   readonly ranges: readonly EngineRange[]
   readonly pagingSize: number
   readonly startMs: number
-  /** What to undo when it ends. */
+  /** Cleanup callbacks that run when the request ends. */
   readonly cleanups: (() => void)[]
   /** Completes the request. Only the first call counts. */
   readonly finish: (result: CoprocessorResult) => void

@@ -22,7 +22,7 @@ interface Flags {
   readonly oneZone?: boolean
 }
 
-/** `karst sim` */
+/** Registers the `karst sim` command. */
 export function register(program: Command): void {
   const sim = program.command('sim')
     .description('simulate a cluster under faults for each seed; a failure prints a command that replays it')

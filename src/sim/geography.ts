@@ -4,7 +4,7 @@ import type { Scheduler } from './scheduler.js'
 /** The network between two zones. Each direction has its own bandwidth and queue, which all connections share. */
 export interface PathQuality {
   readonly rttMs: number
-  /** Unlimited if undefined. */
+  /** The path's bandwidth. Unlimited if undefined. */
   readonly mbitPerSecond?: number | undefined
   /** The longest wait in the bottleneck's queue; 100 ms by default. Senders are held back while the queue is full. */
   readonly queueMs?: number | undefined
@@ -43,7 +43,7 @@ const retransmissionsMax = 4
 
 /** One direction between two zones: a FIFO queue that drains at the path's rate. Senders that wait for it take turns. */
 export class Pipe {
-  /** All bytes that have entered it. */
+  /** The total bytes that have entered the queue. */
   bytes = 0
   readonly #waiting = new Set<Sender>()
   #emptyAt = 0
@@ -115,7 +115,7 @@ export class Geography {
   place(machine: string, zone: string): void { this.#zones.set(machine, zone) }
   zoneOf(machine: string): string | undefined { return this.#zones.get(machine) }
 
-  /** Sets both directions. Open connections follow the change, unless the zones had no path when they were opened. */
+  /** Sets the path between two zones, in both directions. It applies to open connections, unless they were opened without a path. */
   setPath(zone: string, other: string, quality: PathQuality): void {
     for (const key of [`${zone}>${other}`, `${other}>${zone}`]) {
       const pipe = this.#pipes.get(key)

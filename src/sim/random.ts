@@ -45,7 +45,7 @@ export class SimRandom implements Random {
   chance(probability: number): boolean { return this.float() < probability }
   /** Returns a uniform random number in [low, high). */
   between(low: number, high: number): number { return low + this.float() * (high - low) }
-  /** Exponential with this mean: many short ones, a few very long. */
+  /** Returns an exponentially distributed random number with this mean. */
   exponential(mean: number): number { return -Math.log(1 - this.float()) * mean }
   pick<T>(list: readonly T[]): T | undefined { return list[this.below(list.length)] }
   shuffled<T>(list: readonly T[]): T[] {

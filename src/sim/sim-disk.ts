@@ -37,7 +37,7 @@ const slowReadMsMax = 3_000
 /** The probability that a record is in the files that a compaction processes. */
 const compactedChance = 0.8
 
-/** Healing does not shorten a wait that has begun, and a healed cluster must accept writes soon. */
+/** The longest engine stall. Healing does not shorten a stall in progress, and a healed cluster must accept writes soon. */
 const stallMsMax = 8_000
 
 /** The free space of a disk that is not full. */

@@ -149,7 +149,7 @@ class End implements Connection, Sender {
   isClosed = false
   /** The bytes accepted by `send` and not yet delivered. */
   inFlightBytes = 0
-  /** What has arrived at this end of an incomplete message. */
+  /** The bytes of an incomplete message that this end has received. */
   pendingBytes = 0
   lastArrival = 0
   blockedSince: number | undefined

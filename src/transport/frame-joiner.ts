@@ -56,7 +56,7 @@ export class FrameJoiner {
   /** The bytes received of the incomplete frame. */
   get bytes(): number { return this.#length }
 
-  /** @param message borrowed */
+  /** Consumes a message, and delivers the frames that it completes. @param message  valid only during the call */
   take(message: Uint8Array, nowMs: number): void {
     const from = this.#length === 0 ? 0 : this.#goOn(message, nowMs)
     if (from === message.length) return

@@ -47,7 +47,7 @@ export const transportLimits = {
   largeWaitingBytesMax: 16 << 20,
   /** While large reads wait for memory, a connection that has read none of its responses for this long is closed. */
   stalledMsMax: 10_000,
-  /** The same limit if no other connection is waiting, for a connection that the server has stopped reading from. */
+  /** A paused connection that has read none of its responses for this long is closed, even if no other connection needs the memory. */
   pausedMsMax: 60_000,
   /** Bytes of one connection's queued requests; more closes it. karst's own channels may have 32 MiB in flight. */
   inboxBytesMax: (32 << 20) + limits.frameBytesMax + (1 << 20),

@@ -44,7 +44,7 @@ function constraintOn(column: Column, conditions: readonly Term[]): Constraint {
   return constraint
 }
 
-/** A longer value cannot be in a key. */
+/** Whether a value is short enough to be part of a key. */
 const isShort = (cell: Cell): boolean => typeof cell !== 'string' || cell.length <= limits.keyBytesMax
 
 function rangeOf(order: KeyOrder, prefix: string, column: Column | undefined, bounds: Constraint['bounds']): KeyRange {

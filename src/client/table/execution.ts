@@ -25,7 +25,7 @@ export interface QueryOptions {
 }
 
 const concurrencyMax = 64
-/** A Map holds no more. */
+/** The upper limit of the `bufferRows` option: about the most entries that a Map can hold. */
 const bufferRowsMax = 16_000_000
 const pageRows = 4_096
 

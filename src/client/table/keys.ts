@@ -71,7 +71,7 @@ export class KeyOrder {
 
   get name(): string { return this.index?.name ?? 'primary' }
 
-  /** @param cell  not null if the key is a handle */
+  /** Encodes one column of the key. @param cell  must not be null if the key is an integer handle */
   part(column: Column, cell: Cell): string { return this.isHandle ? orderedInteger(cell as number | bigint) : datum(column, cell) }
 
   keyOf(cellOf: (column: Column) => Cell): string {

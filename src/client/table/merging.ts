@@ -107,5 +107,5 @@ export class GroupMerger {
   }
 }
 
-/** The length keeps a string apart from its neighbours and from null. */
+/** Encodes a cell as part of a group key. A string gets a length prefix, so it cannot be confused with adjacent cells or with null. */
 const spelled = (cell: Cell): string => typeof cell === 'string' ? `${cell.length}:${cell}` : String(cell)

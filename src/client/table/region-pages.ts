@@ -58,7 +58,7 @@ export class RangeQueue {
     return this.descending ? part.reverse() : part
   }
 
-  /** Drops a result of `within`, or only what lies before `resume`. */
+  /** Removes the ranges that have been read: all of `part` (a result of `within`), or only what precedes `resume` in scan order. */
   drop(part: readonly EngineRange[], resume?: Uint8Array): void {
     const position = resume ?? (this.descending ? part[0]!.start : part.at(-1)!.end)
     for (; !this.isEmpty; this.#next++) {

@@ -14,7 +14,7 @@ export interface IndexDefinition<Name extends string = string> {
 export interface TableDefinition<Columns extends ColumnSpecs = ColumnSpecs, Key extends keyof Columns = keyof Columns> {
   readonly name: string
   readonly columns: Columns
-  /** Rows are stored in this order. */
+  /** The columns of the primary key, by which stored rows are ordered. */
   readonly primaryKey: readonly Key[]
   readonly indexes?: Readonly<Record<string, IndexDefinition<keyof Columns & string>>>
 }
@@ -47,7 +47,7 @@ export const tableLimits = {
   indexesMax: 64,
   keyColumnsMax: 16,
   nameLengthMax: 255,
-  /** Values and operators in one expression. */
+  /** The most values and operators in one expression. */
   expressionSizeMax: 20_000,
   expressionDepthMax: 500,
 } as const

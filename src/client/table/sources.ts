@@ -23,12 +23,12 @@ import type { ColumnType } from './values.js'
 
 type Pages = AsyncGenerator<readonly ResultChunk[], void>
 
-/** The index entries that one look-up starts from. */
+/** The most index entries per page of an index lookup. */
 const lookUpRowsMax = 4_096
 const lookUpRowsMin = 64
-/** The largest top-n for which a region is divided. */
+/** The largest top-n limit for which a store may divide a region's scan among its workers. */
 const partRowsMax = 1_024
-/** Own rows in one request. */
+/** The most uncommitted rows of a transaction that one request carries. */
 const ownRowsMax = 1_024
 const ownBytesMax = 1 << 20
 

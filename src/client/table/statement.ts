@@ -5,7 +5,7 @@ import type { Term } from './term.js'
 export interface SortKey { readonly term: Term; readonly descending: boolean }
 
 export interface Aggregation {
-  /** The statement's fields are the group keys. The result has those, and then these. */
+  /** The aggregates, by name. In the result they follow the group keys, which are the statement's fields. */
   readonly aggregates: ReadonlyMap<string, Aggregate<unknown>>
   /** The sort keys, each identified by its offset in the result. */
   readonly orderBy: readonly { readonly offset: number; readonly descending: boolean }[]
@@ -15,9 +15,9 @@ export interface Aggregation {
 export interface Statement {
   readonly layout: Layout
   readonly fields: ReadonlyMap<string, Term>
-  /** All must be true. */
+  /** The filter conditions, all of which a row must satisfy. */
   readonly conditions: readonly Term[]
-  /** Empty with an aggregation. */
+  /** The sort keys. Empty if there is an aggregation, which has its own. */
   readonly orderBy: readonly SortKey[]
   readonly limit: number
   readonly aggregation?: Aggregation

@@ -156,7 +156,7 @@ export class Table<Row, Key extends keyof Row> {
   }
 }
 
-/** A column may have a name such as `constructor`. */
+/** Reads a column's value, ignoring inherited properties, because a column may have a name such as `constructor`. */
 const ownValue = (values: Readonly<Record<string, unknown>>, name: string): unknown =>
   Object.hasOwn(values, name) ? values[name] : undefined
 

@@ -9,7 +9,7 @@ export class Activity {
     this.#usedAtMs = clock.nowMs
   }
 
-  /** undefined while an operation is running. */
+  /** When the transaction became idle; undefined while an operation is running. */
   get idleSinceMs(): number | undefined { return this.#running > 0 ? undefined : this.#usedAtMs }
 
   readonly touch = (): void => { this.#usedAtMs = this.#clock.nowMs }

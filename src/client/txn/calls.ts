@@ -36,7 +36,7 @@ export interface TxnParts {
   readonly router: Router
   readonly pd: PdClient
   readonly aborts: AbortWatch
-  /** Stores obtain timestamps even where that saves no time. */
+  /** Makes stores fetch timestamps from PD for the client even where that saves no time. */
   readonly prefersStoreTimestamps?: boolean | undefined
 }
 

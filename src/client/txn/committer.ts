@@ -43,7 +43,7 @@ const asyncKeysMax = 256
 const asyncKeyBytesMax = 4_096
 /** In a transaction of up to this many keys, those in the primary's region are committed in the same request. */
 const togetherMax = 256
-/** Next to a larger value, the list of secondaries might not fit into the raft entry. */
+/** The largest value for async commit. With a larger one, the list of secondaries might not fit into the raft entry. */
 const asyncValueBytesMax = 4 << 20
 const afterwardsMsMin = 10_000
 /** As `maxCommitTs`, it makes a store that ignores `obtainsTs` fall back to two phases. */
@@ -72,7 +72,7 @@ export class Committer {
   /** The keys to roll back on failure: all of them, unless fewer were certainly prewritten. */
   #prewritten: readonly Uint8Array[]
   #minCommitTs = tsZero
-  /** The stores obtain the timestamp that the commit must be above. */
+  /** Whether the stores, instead of the client, fetch the lower bound of the commit timestamp from PD. */
   #obtainsTs = false
   #onePcCommitTs = tsZero
   #asyncCommitTs = tsZero

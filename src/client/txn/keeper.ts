@@ -5,7 +5,7 @@ import type { TxnCalls } from './calls.js'
 
 /** The callbacks of the transaction that owns the locks. */
 export interface LockUser {
-  /** undefined while an operation is running. */
+  /** When the transaction became idle; undefined while an operation is running. */
   idleSinceMs(): number | undefined
   readonly idleMsMax: number
   /** Another transaction rolled this one back. */

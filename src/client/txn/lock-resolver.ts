@@ -11,9 +11,9 @@ import { lockOf, txnErrorOf, userKey } from './errors.js'
 
 /** The status of the transaction that a lock belongs to. */
 type Verdict =
-  /** commitTs 0: rolled back. */
+  /** The transaction committed at `commitTs`, or was rolled back if that is 0. */
   | { readonly kind: 'ended'; readonly commitTs: Ts }
-  /** `pushed`: it will commit above the reader. It cannot commit below `minCommitTs`; 0: unknown. */
+  /** The transaction is live, and cannot commit below `minCommitTs` (0: unknown). If `pushed`, it can only commit above the reader. */
   | { readonly kind: 'pushed' | 'alive'; readonly minCommitTs: Ts }
   /** A pessimistic lock that is no longer needed. `isAll`: nor are the transaction's other pessimistic locks. */
   | { readonly kind: 'stray'; readonly isAll: boolean }
@@ -27,9 +27,9 @@ export interface Passes {
   committed: readonly Ts[]
 }
 
-/** Cached outcomes; the oldest is evicted first. */
+/** The most transaction outcomes that are cached. The oldest is evicted first. */
 const fatesMax = 2_048
-/** Transactions that a snapshot remembers, unless one read meets more. Older ones are checked again. */
+/** How many transactions' statuses a snapshot remembers, unless one read meets more. Older ones are checked again. */
 const passesMax = 256
 /** A transaction with at least this many keys has its locks resolved per region instead of per key. */
 const largeTxnSize = 16n
@@ -136,7 +136,7 @@ export class LockResolver {
     return this.#calls.pause(backoff.nextMs('lock'), deadline, `transaction ${lock.lockVersion} has ${keyText(userKey(lock.key))} locked`)
   }
 
-  /** @param readTs  0: the caller is a writer */
+  /** Checks the status of a lock's transaction at its primary key. @param readTs  0 if the caller is a writer */
   async #checkStatus(lock: LockInfo, readTs: Ts, deadline: Deadline): Promise<Verdict> {
     const { lockVersion: lockTs, primaryLock: primary } = lock
     const known = this.#fates.get(txnOf(lock))

@@ -22,7 +22,7 @@ import type { OwnWrite } from './own-writes.js'
 import { staleMsMin } from './stale-time.js'
 
 export interface PageRange {
-  /** Engine keys; `end` is never empty. */
+  /** The range's bounds, as engine keys. `end` is never empty. */
   readonly start: Uint8Array
   readonly end: Uint8Array
   readonly isReverse: boolean
@@ -141,7 +141,7 @@ export class SnapshotReads implements Passes {
   /** The settings of a read that another module sends. */
   reading(deadline: Deadline): CallSettings { return this.calls.reading(deadline, this.#from) }
 
-  /** Handles the locks that such a read met. Send it again afterwards, with a new `readAt`. */
+  /** Resolves the locks that blocked a read sent by another module. Resend the read afterwards, with a new `readAt`. */
   pass(errors: readonly KeyError[], deadline: Deadline, backoff: Backoff): Promise<void> {
     return this.#resolver.pass(errors, this, deadline, backoff)
   }

@@ -77,7 +77,7 @@ export class Snapshot {
   #reads: SnapshotReads | undefined
   #hasRead = false
 
-  /** @param ts  undefined: the time of the first read */
+  /** @param ts  the snapshot's timestamp; if undefined, the first read chooses it */
   constructor(context: TxnContext, ts: Ts | undefined, options: SnapshotOptions = {}) {
     this.#context = context
     this.#source = { readFrom: options.readFrom ?? context.readFrom }

@@ -5,7 +5,7 @@ import type { Deadline, TxnCalls } from './calls.js'
 
 /** From this age on, replicas serve a timestamp without the leader, and the client chooses it without PD. */
 export const staleMsMin = 2_000
-/** An older sample is renewed in the background. */
+/** When the last timestamp from PD is older than this, a new one is fetched in the background. */
 const renewMs = 5_000
 const renewTimeoutMs = 10_000
 /** A sample older than this many times `agoMs` is renewed first: by then, a clock that is off by 0.1 % has drifted a tenth of `agoMs`. */
@@ -18,7 +18,7 @@ const minus = (ts: Ts, ms: number): Ts => toTs(ts - (BigInt(ms) << tsLogicalBits
 /** Chooses the timestamps of stale reads: PD's last timestamp, plus the monotonic time since, minus `agoMs`. It reads no wall clock. */
 export class StaleTime {
   readonly #calls: TxnCalls
-  /** A store's estimate, taken while PD did not respond. */
+  /** A store's estimate of PD's time, fetched while PD did not respond. */
   #borrowed: { readonly ts: Ts; readonly atMs: number } | undefined
   #isRenewing = false
 

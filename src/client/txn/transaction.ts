@@ -87,7 +87,7 @@ export class Transaction {
   readonly #asked = new Set<readonly Uint8Array[]>()
   /** The calls to `lock` that are running. These promises never reject. */
   readonly #locking = new Set<Promise<void>>()
-  /** A loss that a heartbeat found. The next operation reports it. */
+  /** Set when a heartbeat finds that the transaction has lost its locks. The next operation throws it. */
   #unreported: TxnLostError | undefined
   /** The Committer has taken over: only the stores can end the transaction now. */
   #isPrewriting = false

@@ -36,7 +36,7 @@ export class WatchBarrier {
   /** Resolves when PD has the current state, or cannot be reached. undefined: no request is in flight. */
   get updating(): Promise<void> | undefined { return this.#updating }
 
-  /** @param ts  the watch has delivered everything up to here */
+  /** Records that a watch has delivered all changes up to `ts`, and lowers the GC barrier to it if needed. */
   hold(watch: object, ts: Ts): void {
     const place = this.#places.get(watch)
     if (place === undefined) this.#places.set(watch, { ts, atMs: undefined })

@@ -50,7 +50,7 @@ interface Stretch {
   bytes: number
   asking: { readonly wanted: Ts; readonly abort: AbortController } | undefined
   backoff: Backoff | undefined
-  /** Runs between a failed poll and the next. */
+  /** The timer for retrying a failed poll. */
   pause: Timer | undefined
   /** The bounds to send with the next poll. */
   bounds: readonly Ts[] | undefined
@@ -74,7 +74,7 @@ const markOf = ({ cursor: { ts, key } }: Stretch): Ts => key.length === 0 ? ts :
 export class WatchFeed {
   readonly #calls: TxnCalls
   readonly #blockers: WatchBlockers
-  /** Aborts the work on blockers. Created when there is any. */
+  /** Aborts the resolution of locks that block the feed. Created on first use. */
   #clearing: AbortController | undefined
   /** The parts of the watched range, in key order. */
   #stretches: Stretch[]

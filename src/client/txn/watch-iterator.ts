@@ -4,7 +4,7 @@ import { tsZero } from '../../common/ts-codec.js'
 import type { Batch, Change } from './watch-feed.js'
 import { Listener } from './watch-shared.js'
 
-/** A yielded Listener supplies all batches until it falls behind. */
+/** A watch's source of changes. It yields batches, or a shared feed's Listener, which supplies the batches until it falls behind. */
 export type Batches = AsyncGenerator<Batch | Listener, void, undefined>
 
 type Next = IteratorResult<Change, undefined>

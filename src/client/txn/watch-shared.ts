@@ -30,7 +30,7 @@ export class SharedFeed {
     this.onOver()
   }
 
-  /** @returns undefined: changes after `from` may have been delivered already */
+  /** Adds a listener to the feed. @returns undefined if the feed may already have delivered changes after `from` */
   join(from: Ts): Listener | undefined {
     if (from < this.#deliveredTs) return undefined
     const listener = new Listener(from, () => {
@@ -92,7 +92,7 @@ export class Listener {
   /** Drops the batches that are waiting. */
   clear(): void { this.#waiting = [] }
 
-  /** @returns undefined: nothing yet */
+  /** Takes the next queued batch. With none queued, returns the error, 'behind' if a batch was missed, or else undefined. */
   poll(): Batch | Error | 'behind' | undefined {
     const heard = this.#waiting.shift()
     if (heard === undefined) return this.#error ?? (this.#isBehind ? 'behind' : undefined)

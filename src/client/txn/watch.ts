@@ -39,7 +39,7 @@ export interface WatchOptions {
   readonly signal?: AbortSignal
 }
 
-/** A shared feed starts no further back: watches that join it would wait while it catches up, or fail with it. */
+/** How far in the past a shared feed may start. Watches that joined an older one would wait while it catches up, or fail with it. */
 const sharedAgeMsMax = 5_000
 
 /** What the watches of one client share. */
@@ -98,7 +98,7 @@ export class Watch implements AsyncIterable<Change> {
   readonly #begin: Promise<Ts> | Cursor
   /** Aborts the requests for the first timestamp and for the state. */
   readonly #requests = new AbortController()
-  /** Ends the feed or the listener that it currently reads. */
+  /** Ends the feed or the listener that the watch currently reads from. */
   #leave: ((reason: Error) => void) | undefined
   #reason: Error | undefined
   #resolvedTs: bigint = 0n

@@ -124,7 +124,7 @@ export const requiresAbsence = (entry: Entry | undefined): boolean => entry?.op 
 /** A copy for the caller: changing it must not change what is committed. */
 export const valueOf = ({ value }: Entry): Uint8Array | undefined => value && copyBytes(value)
 
-/** Absence was checked when the key was locked. */
+/** The prewrite operation for a key with a pessimistic lock. It omits the existence check, which was made when the key was locked. */
 const lockedOps = { Put: 'Put', Insert: 'Put', Del: 'Del', Lock: 'Lock', CheckNotExists: 'Lock' } as const
 
 export function mutationOf({ key, op = 'Lock', value, forUpdateTs }: Entry): Mutation {

@@ -10,7 +10,7 @@ class Dictionary {
   #count = 0
   /** A hash table with three words per slot: the pair, and the id plus one. */
   #slots = new Int32Array(3 * 64)
-  /** The ids plus one of small integers that were seen. It is compact enough to stay in the processor's cache. */
+  /** A lookup table from small integer keys to their id plus one. It is compact enough to stay in the processor's cache. */
   #direct = new Int32Array(16)
   #shift = 32 - 6
   #pairCount = 0

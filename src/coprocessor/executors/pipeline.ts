@@ -49,7 +49,7 @@ export type RowSink = (rows: Rows) => number
 export class Pipeline {
   readonly context: Context
   readonly outputTypes: readonly FieldType[]
-  /** The scan, then one for each step. */
+  /** The scan's executor, followed by one for each step of the plan. */
   readonly executors: MeasuredExecutor[]
   readonly #memory: TaskMemory
   readonly #compiler: Compiler

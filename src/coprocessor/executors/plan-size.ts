@@ -6,7 +6,7 @@ import type { Plan, Step } from '../plan/plan.js'
 import type { PlanSize } from './memory.js'
 import { tupleListOf } from './tuple-list.js'
 
-/** A value, a null flag and a row number. */
+/** The bytes per row of a vector: a value, a null flag and a row number. */
 const slotBytes = 11
 /** The objects of one expression node, decoded and compiled, and those of its vector. */
 const nodeBytes = 250

@@ -8,15 +8,15 @@ import { hashKeyOf } from '../types/order.js'
 import type { HashKey } from '../types/order.js'
 import type { Value } from '../types/values.js'
 
-/** A shorter list is as fast in the general form. */
+/** The fewest tuples for which a hash lookup is used. A shorter list is as fast as an ordinary expression. */
 const tuplesMin = 16
 
-/** JSON is missing, because its equality has no hash key. */
+/** The equality functions that a tuple list may use. JSON's is excluded, because it has no hash key. */
 const equalities: ReadonlyMap<string, Kind> = new Map([
   ['EQInt', 'int'], ['EQReal', 'real'], ['EQDecimal', 'decimal'], ['EQString', 'string'], ['EQTime', 'time'], ['EQDuration', 'duration'],
 ])
 
-/** `type` is that of the comparison, which has the collation. */
+/** A column of a tuple list. `type` is the comparison's type, which carries the collation. */
 interface ComparedColumn { readonly column: ColumnExpression; readonly kind: Kind; readonly type: FieldType }
 interface Equality extends ComparedColumn { readonly value: Value }
 
@@ -62,7 +62,7 @@ export function tupleListOf(condition: Expression): TupleList | undefined {
   return { columns: columns!, tuples }
 }
 
-/** The result is 0 where SQL's is NULL, which a filter does not tell apart. @throws PlanError */
+/** Compiles a tuple list into a hash lookup. It gives 0 where SQL gives NULL, which a filter treats alike. @throws PlanError */
 export function compileTupleList({ columns, tuples }: TupleList, schema: readonly FieldType[], compiler: Compiler): Operand {
   const operands = columns.map(({ column, kind }) => compiler.compile(column, schema, kind))
   const hashKeys = columns.map(({ type, kind }) => hashKeyOf(type, kind))

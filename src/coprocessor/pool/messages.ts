@@ -24,14 +24,14 @@ export interface WorkerData {
   readonly flags: Uint8Array
 }
 
-/** Each byte array owns its buffer, because a view would be cloned with all of it. */
+/** A task as it is sent to a worker. Each byte array owns its buffer, because sending a view would clone the whole buffer. */
 export interface TaskSpec {
   readonly program: Program
   readonly at: ReadAt
   readonly layout: KeyLayout
   /** The key ranges, as `packRanges` encodes them. */
   readonly ranges: Uint8Array
-  /** Undefined for the in-memory engine. */
+  /** The engine snapshot to scan. Undefined for the in-memory engine. */
   readonly snapshot: SharedSnapshot | undefined
   /** The region's entry in the column cache. If undefined, the scan bypasses the cache. */
   readonly cached?: CachedRegion | undefined

@@ -29,7 +29,7 @@ export class PoolWorker<Task extends WorkerTask> {
   readonly #slots = new Array<Task | undefined>(slotsPerWorker).fill(undefined)
   #exited: Promise<unknown> | undefined
   #isStopped = false
-  /** The number of its tasks. */
+  /** The number of tasks assigned to this worker. */
   load = 0
 
   constructor(lane: LaneName, programsUrl: string, events: WorkerEvents<Task>) {

@@ -22,7 +22,7 @@ import type { Programs } from './programs.js'
 import { TimeBudget } from './time-budget.js'
 
 const sliceMs = 4
-/** The short lane's budget. The steps normally decide; the time catches expensive expressions and slow disks. */
+/** A task's budget in the short lane. The scan steps normally run out first; the time limit catches costly expressions and slow disks. */
 const shortStepsMax = 4_096
 const shortMsMax = 25
 
@@ -40,7 +40,7 @@ class Interrupted extends Error {
 
 /** One task inside a worker. */
 export class TaskRun {
-  /** The duration of its finished slices. */
+  /** The total duration of the task's finished time slices. */
   processMs = 0
   readonly #message: TaskMessage
   readonly #worker: WorkerState
@@ -61,7 +61,7 @@ export class TaskRun {
   }
 
   get isCancelled(): boolean { return Atomics.load(this.#worker.flags, this.#message.slot) !== 0 }
-  /** The next slice has to wait for this. */
+  /** Set while the task waits for rows. Await it before running the next time slice. */
   get pending(): Promise<void> | undefined { return this.#source?.reader.pending }
 
   /** @returns undefined if the task needs another slice */

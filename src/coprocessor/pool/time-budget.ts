@@ -17,7 +17,7 @@ function threadCpuMs(): number | undefined {
  */
 export class TimeBudget {
   #checkAtMs: number
-  /** The thread's CPU time at which the second half is used up. */
+  /** The thread's CPU time at which the second half of the budget is used up. */
   #cpuEndMs: number | undefined
 
   constructor(readonly ms: number) { this.#checkAtMs = ms / 2 }

@@ -10,7 +10,7 @@ import type { WorkerTask } from './pool-worker.js'
 const defaultWorkersMax = 8
 /** The pool is full when the plans and key ranges of its tasks have this size together. */
 const taskBytesMax = 128 << 20
-/** An idle worker is stopped after one to two such periods, which frees its heap. */
+/** The period of the idle check. An idle worker is stopped after one to two periods, which frees its heap. */
 const idleMs = 60_000
 /** A worker that is still executing a task this long after its cancellation is replaced. */
 const stuckMs = 5_000
@@ -24,7 +24,7 @@ export type PoolOutcome = Exclude<TaskOutcome, { readonly kind: 'tooLong' | 'too
 export interface PoolTask extends WorkerTask {
   /** The client whose quota the task counts against. Without one, the task may use the whole pool. */
   readonly client?: Client | undefined
-  /** Runs in a later turn, unless the task is cancelled or the pool is closed first. */
+  /** Receives the task's outcome in a later event-loop iteration, unless the task is cancelled or the pool is closed first. */
   readonly done: (outcome: PoolOutcome) => void
 }
 

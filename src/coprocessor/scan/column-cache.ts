@@ -5,7 +5,7 @@ export interface CachedRegion { readonly cache: number; readonly regionId: numbe
 
 /** A store's handle of its cache of decoded batches (native/coprocessor/column_cache.h). */
 export class ColumnCache {
-  /** 0 until the first scan. */
+  /** The handle of the native cache; 0 until the first scan opens it. */
   #id = 0
 
   constructor(readonly bytesMax: number) {}

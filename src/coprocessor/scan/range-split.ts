@@ -3,7 +3,7 @@ import { compareBytes, fromHex, toHex } from '../../common/bytes.js'
 import type { EngineRange } from '../../common/key-codec.js'
 import { decodeBytes, encodeBytes } from '../../common/memcomparable.js'
 
-/** A smaller part takes less time than the request for it. */
+/** The smallest part of a divided range. Scanning a smaller one would take less time than the request for it. */
 export const partBytesMin = 512 << 10
 /** Keys are told apart by this many bytes after the common prefix of the range's bounds. */
 const digitBytes = 24

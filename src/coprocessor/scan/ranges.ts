@@ -5,7 +5,7 @@ import { readU32, writeU32 } from '../../common/u32.js'
 
 const isEmpty = ({ start, end }: EngineRange): boolean => compareBytes(start, end) >= 0
 
-/** Drops empty ranges, sorts the others, and merges those that overlap. `wasOrdered`: only the first step changed anything. */
+/** Drops empty ranges, sorts the others, and merges those that overlap. `wasOrdered`: no sorting or merging was needed. */
 export function normalizeRanges(given: readonly EngineRange[]): { readonly ranges: readonly EngineRange[]; readonly wasOrdered: boolean } {
   const ranges = given.filter(range => !isEmpty(range))
   if (ranges.every(({ start }, at) => at === 0 || compareBytes(ranges[at - 1]!.end, start) <= 0)) return { ranges, wasOrdered: true }

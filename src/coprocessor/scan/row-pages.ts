@@ -30,7 +30,7 @@ const pageBytesMax = 1 << 20
 const pageKeysMax = 1_024
 const pageRangesMax = 256
 
-/** The only page of a scan of one range. */
+/** Wraps the rows that a request carries as the only page of a single-range scan. */
 export const givenPage = ({ bytes, length }: PackedRows): RowPage => ({
   rows: new Uint8Array(bytes), rowRanges: new Array<number>(length).fill(0), next: { rangesDone: 1, key: undefined }, blocked: undefined,
 })

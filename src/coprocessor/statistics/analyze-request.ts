@@ -8,14 +8,14 @@ interface Sizes { bucketsMax: number; fmSizeMax: number; readonly cm: { depth: n
 
 export interface IndexRequest extends Readonly<Sizes> {
   readonly columnCount: number
-  /** Version 2 lists this many frequent values apart, and counts the distinct values of each bucket. */
+  /** ANALYZE version 2 lists this many most frequent values separately, and counts the distinct values of each bucket. */
   readonly frequentMax: number
   readonly version: number
 }
 
 export interface ColumnsRequest extends Readonly<Sizes> {
   readonly scan: TableScan
-  /** If it is 0, each row is sampled with probability `sampleRate`. */
+  /** The number of rows to sample. If it is 0, each row is sampled with probability `sampleRate`. */
   readonly sampleSize: number
   readonly sampleRate: number
   /** The column offsets of each index. */

@@ -27,7 +27,7 @@ export class KeyStatistics {
     this.#frequent = new Heaviest(isVersion2 ? request.frequentMax : 0, held)
   }
 
-  /** @param datums  start with the request's columns */
+  /** Adds one key to the statistics. @param datums  its encoded values, starting with the request's columns */
   add(datums: Bytes): void {
     const bytes = arrayOf(datums)
     let end = 0

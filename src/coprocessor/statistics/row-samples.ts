@@ -21,7 +21,7 @@ export class RowSampleCollector implements Collector {
   readonly scan: Scan
   readonly #writers: readonly ValueWriter[]
   readonly #sortKeys: readonly (((text: Bytes) => Bytes) | undefined)[]
-  /** The columns, then the groups. A group of one column shares that column's entry. */
+  /** The totals of each column, then of each column group. A group of one column shares that column's entry. */
   readonly #totals: readonly Totals[]
   readonly #samples: Heaviest
   readonly #random: () => number

@@ -12,7 +12,7 @@ import { chunkEncoder, datumEncoder } from './row-encodings.js'
 const Field = {
   error: 1, chunks: 3, warnings: 4, outputCounts: 5, warningCount: 6, summaries: 8, encodeType: 9, intermediateOutputs: 11,
 } as const
-/** Decoding a larger plan would use up the short lane's time. */
+/** The largest plan for the worker pool's short lane. Decoding a larger one would use up that lane's time budget. */
 const shortPlanBytesMax = 512 << 10
 
 /** Runs a `tipb.DAGRequest`. */

@@ -96,7 +96,7 @@ export class MessageReader {
     return this.buffer.toString('latin1', this.#start, this.#end)
   }
 
-  /** The result stays valid when this reader moves on. */
+  /** Returns a reader for the nested message in the current field. It stays valid when this reader moves on. */
   message(): MessageReader {
     this.#value(WireType.delimited)
     return new MessageReader(this.reader, this.buffer, this.#start, this.#end)

@@ -18,7 +18,7 @@ export class MessageWriter {
     return this
   }
 
-  /** An array must not change until `finish`. */
+  /** Writes a bytes field. A `Uint8Array` value must not be modified until `finish`. */
   bytes(field: number, value: Uint8Array | Bytes): this {
     this.#writer.uint32(field << 3 | 2).bytes(typeof value === 'string' ? arrayOf(value) : value)
     return this

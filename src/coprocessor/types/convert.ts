@@ -128,7 +128,7 @@ export function realToDecimal(context: Context, real: number): Decimal {
   return value
 }
 
-/** Rounds to even and clips. A negative value wraps to unsigned, except in an INSERT. */
+/** Converts a double to an integer: rounds half to even, and clips. A negative value wraps to unsigned, except in an INSERT. */
 export function realToInt(context: Context, real: number, unsigned: boolean): Int {
   const rounded = roundToEven(real) + 0
   if (Number.isSafeInteger(rounded) && (rounded >= 0 || !unsigned)) return rounded
@@ -139,7 +139,7 @@ export function realToInt(context: Context, real: number, unsigned: boolean): In
   return wrapInt(rounded < int64Min ? int64Min : rounded > highest ? highest : toInt(BigInt(rounded)), unsigned)
 }
 
-/** Rounds half up and clips. */
+/** Converts a decimal to an integer: rounds half up, and clips to the 64-bit range. */
 export function decimalToInt(context: Context, decimal: Decimal, unsigned: boolean): Int {
   const value = decimal.toBigInt()
   const lowest = unsigned ? 0n : int64Min

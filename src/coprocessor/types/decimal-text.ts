@@ -25,7 +25,7 @@ export function parseDecimal(text: string): ParsedDecimal {
 /** Parses text that is known to be a number. */
 export const decimalOf = (text: string): Decimal => parseDecimal(text).value
 
-/** Uses the shortest digits that identify the double. */
+/** Converts a double to a decimal, using the shortest digits that identify the double. */
 export function decimalFromReal(value: number): ParsedDecimal {
   return Number.isSafeInteger(value) ? { value: Decimal.fromInt(value) } : parseDecimal(value.toExponential())
 }

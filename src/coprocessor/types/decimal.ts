@@ -122,7 +122,7 @@ export class Decimal {
     return Number.isSafeInteger(digits) && scale <= 22 ? digits / Number(powerOfTen(scale)) : Number(`${unscaled}e-${scale}`)
   }
 
-  /** All `scale` digits, which may be more than are displayed. */
+  /** Formats the value with all `scale` fraction digits, which may be more than a client is shown. */
   toString(): string {
     const digits = this.magnitude.toString().padStart(this.scale + 1, '0')
     const point = digits.length - this.scale

@@ -20,7 +20,7 @@ export class Duration {
   get second(): number { return this.wholeSeconds % 60 }
   get micro(): number { return Math.floor(Math.abs(this.nanos) % 1e9 / 1000) }
 
-  /** Negative, zero or positive. */
+  /** Returns a negative number, zero or a positive number if this duration is less than, equal to or greater than `other`. */
   compare(other: Duration): number { return this.nanos - other.nanos }
 
   /** Rounds to `fsp` digits. As in TiDB, a half goes up for negative values too. */

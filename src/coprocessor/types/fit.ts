@@ -12,7 +12,7 @@ import type { Bytes } from './values.js'
 /** TiDB's default `max_allowed_packet`. The session's value does not travel with a plan. */
 export const resultBytesMax = 64 * 2 ** 20
 const floatMax = 3.4028234663852886e38
-/** The digit limit is wider than any type that TiDB infers. It bounds the work that a malformed plan can cause. */
+/** The most digits that a decimal is fitted to. It exceeds any type that TiDB infers, and bounds the work of a malformed plan. */
 const decimalDigitsMax = 255
 
 /** Losing fraction digits is a warning in every kind of statement. */
@@ -47,7 +47,7 @@ export function fitReal(value: number, type: FieldType): number {
   return result
 }
 
-/** The character set counts too, because TiDB overwrites the collation of a call's type with the one derived for the call. */
+/** Whether a string type is binary. It checks the charset too, because TiDB overwrites a call type's collation with the derived one. */
 const isBinary = (type: FieldType): boolean => type.charset === 'binary' || Math.abs(type.collation) === 63
 const isBlob = ({ type }: FieldType): boolean => type >= MysqlType.tinyBlob && type <= MysqlType.blob
 const multibyte = new RegExp(

@@ -5,7 +5,7 @@ import type { Bytes } from './values.js'
 /** TiDB limits most documents to 100 levels, but JSON_MERGE can exceed that. */
 export const storedJsonDepthMax = 256
 
-/** The type byte and the body. */
+/** Encodes a value in TiDB's binary JSON format: the type byte, then the body. */
 export const encodeJson = (json: Json): Bytes => String.fromCharCode(json.type) + json.body
 
 /**

@@ -106,7 +106,7 @@ class Tokens {
   }
 }
 
-/** The syntax has been checked. */
+/** Builds the JSON value that starts at `token`. The syntax must already have been checked. */
 function build(tokens: Tokens, token: Bytes, depth: number): Json {
   if (depth > jsonDepthMax) throw tooDeep()
   if (token === '[') {

@@ -7,7 +7,7 @@ import type { FieldType, Kind } from './field-type.js'
 import { compareJson, jsonKey } from './json-compare.js'
 import type { Int, Value, Values } from './values.js'
 
-/** Negative, zero or positive. Neither value is NULL. */
+/** Compares two non-NULL values, and returns a negative number, zero or a positive number, as for `Array.sort`. */
 export type Comparator<T = Value> = (left: T, right: T) => number
 /** Values that compare equal have keys that are `===`, and so can index a `Map`. */
 export type HashKey = string | number | bigint
@@ -19,7 +19,7 @@ function compareVectors(left: Float32Array, right: Float32Array): number {
   return left.length - right.length
 }
 
-/** A double tells apart all numbers of up to 15 digits, and it is a much cheaper key than text. */
+/** The hash key of a decimal of up to 15 digits: a double, which distinguishes all of them and is much cheaper than text. */
 function shortDecimalKey({ unscaled, scale }: Decimal): number | undefined {
   const digits = Number(unscaled)
   return Math.abs(digits) < 1e15 && scale <= 22 ? digits / Number(powerOfTen(scale)) : undefined

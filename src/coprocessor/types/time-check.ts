@@ -19,7 +19,7 @@ export interface DateRules {
   readonly allowsZeroInDate: boolean
   /** Whether a day beyond the end of its month, as in 2010-02-31, is valid. */
   readonly allowsInvalidDay: boolean
-  /** Receives what is a warning in every kind of statement. */
+  /** Reports a problem that is only a warning, whatever the kind of statement. */
   readonly warn: (warning: Warning) => void
 }
 

@@ -25,7 +25,7 @@ export function isDateText(text: Bytes): boolean {
   return count === 3 || (count === 1 && [5, 6, 8].includes(trimSpace(text).length))
 }
 
-/** Year to second. Fields that are left out are zero. */
+/** The parsed fields of a time, from year to second. Omitted fields are zero. */
 interface Fields { readonly values: number[]; readonly hasSeconds: boolean }
 
 const canonical = /^(\d{4})-(\d\d)-(\d\d)(?: (\d\d):(\d\d):(\d\d)(?:\.(\d+))?)?$/

@@ -69,7 +69,7 @@ function pointOf(text: Bytes): number {
   return -1
 }
 
-/** The digits of the fraction that a text asks for. */
+/** The fractional-second precision of a time string: the number of characters after its point, at most 6. */
 export function fspOfText(text: Bytes): number {
   const point = pointOf(text)
   return point < 0 ? 0 : Math.min(text.length - point - 1, 6)

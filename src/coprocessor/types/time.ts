@@ -84,7 +84,7 @@ export class Time {
 
   toDate(): Time { return new Time(this.year, this.month, this.day, 0, 0, 0, 0, MysqlType.date, 0) }
 
-  /** Negative, zero or positive. Only the fields count, not the type or `fsp`. */
+  /** Orders two times by their calendar fields, ignoring the type and `fsp`. @returns a negative number, zero or a positive number */
   compare(other: Time): number {
     return this.year - other.year || this.month - other.month || this.day - other.day
       || this.hour - other.hour || this.minute - other.minute || this.second - other.second || this.micro - other.micro

@@ -44,5 +44,5 @@ export const isAscii = (text: string): boolean => asciiOnly.test(text)
 export const bytesOf = (array: Uint8Array): Bytes => Buffer.from(array.buffer, array.byteOffset, array.length).toString('latin1')
 export const arrayOf = (bytes: Bytes): Buffer => Buffer.from(bytes, 'latin1')
 export const encodeUtf8 = (text: string): Bytes => isAscii(text) ? text : Buffer.from(text, 'utf8').toString('latin1')
-/** Invalid sequences become U+FFFD. */
+/** Decodes a byte string as UTF-8. Invalid sequences become U+FFFD. */
 export const decodeUtf8 = (bytes: Bytes): string => isAscii(bytes) ? bytes : arrayOf(bytes).toString('utf8')

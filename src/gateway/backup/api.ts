@@ -11,7 +11,7 @@ export interface ExportRequest {
   /** The range to export. It must start in the region, and is clipped to it. An empty end is the region's. */
   readonly range: EngineRange
   readonly format: FileFormat
-  /** Raw layouts ignore these three. */
+  /** The timestamp to read at. Raw exports ignore `ts`, `sinceTs` and `resolvedLocks`. */
   readonly ts: Ts
   /** Only changes after this timestamp are exported. 0: all rows are. */
   readonly sinceTs: Ts

@@ -16,7 +16,7 @@ export interface ClientRange { readonly startKey: Uint8Array; readonly endKey: U
 
 export interface BackupKeys {
   readonly layout: FileLayout
-  /** An empty end is open. @throws Refused */
+  /** Converts a range of client keys to engine keys. An empty end means unbounded. @throws Refused */
   engineRange(range: ClientRange): EngineRange
   /** The smallest client key that is not below a position inside a requested range. */
   clientBound(position: Uint8Array): Uint8Array

@@ -11,7 +11,7 @@ import { importLegacyKeys } from './legacy-keys.js'
 export interface EtcdOptions {
   readonly env: Env
   readonly pd: PdClient
-  /** This member's replica. */
+  /** This PD member's replica of the etcd store. */
   readonly etcd: EtcdMember
   readonly kept: MetadataStore
   /** For `--grpc-addr`: a Put that an earlier release served is also written to the stores (store-copies.ts). */

@@ -50,7 +50,7 @@ export function kvCalls(access: EtcdAccess, options: EtcdOptions): UnaryCalls<KV
   }
 }
 
-/** Another member may import the keys while `legacy` runs. The request is then repeated on the store, so that nothing is lost. */
+/** Runs `legacy` until the old keys are imported, then `current`. If a member imports them during `legacy`, both run, to lose nothing. */
 async function beforeImport<T>(access: EtcdAccess, legacy: () => Promise<T>, current: () => Promise<T>): Promise<T> {
   if (await access.isOpen()) return await current()
   const response = await legacy()

@@ -12,7 +12,7 @@ const sweepIntervalMs = 60_000
 
 const revisionOf = (stored?: Uint8Array): bigint => stored === undefined || stored.length < revisionBytes ? 0n : readU64(stored, 0)
 
-/** The copy that a key should have, by this member's replica. A leased key has none. */
+/** The value that the stores' copy of a key should have, according to this member's etcd replica. A leased key has no copy. */
 function wantedCopy({ etcd }: EtcdOptions, key: Uint8Array): Uint8Array | undefined {
   const kv = etcd.state.history.get(spanOf({ key, rangeEnd: new Uint8Array() }).start)
   return kv?.lease === 0n ? storedValue(kv.modRevision, kv.value) : undefined

@@ -10,7 +10,7 @@ import { batchBytes, EventCursor, eventBytes } from './event-cursor.js'
 import type { WatchEvent } from './event-cursor.js'
 
 export const watchLimits = {
-  /** The limit for all streams of one listener together. */
+  /** The most watchers on all streams of one listener together. */
   watchersMax: 10_000,
   /** The limit on a watcher's key and range end together. */
   rangeBytesMax: 16 << 10,

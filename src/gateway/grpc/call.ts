@@ -28,7 +28,7 @@ export interface CallContext {
   readonly signal: AbortSignal
   /** Equals `signal.aborted`, without the cost of creating the signal. */
   readonly isEnded: boolean
-  /** @param name  in lower case */
+  /** Returns a value of the request's gRPC metadata. @param name  in lower case */
   metadata(name: string): string | undefined
 }
 
@@ -90,7 +90,7 @@ export interface MessageStream extends CallContext {
   retain(bytes: number): void
   /** Reserves memory for one response. */
   claim(): ResponseClaim
-  /** @param onWritten  called when the message has left; possibly never, if the call ends first */
+  /** Queues a response. @param onWritten  called once it has been sent; possibly never, if the call ends first */
   write(message: Uint8Array, onWritten?: () => void): void
   /** Sends without waiting for other output. @returns true: the message has left, and `onWritten` will not be called */
   writeNow(message: Uint8Array, onWritten: () => void): boolean

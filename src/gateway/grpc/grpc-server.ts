@@ -76,7 +76,7 @@ export class GrpcServer {
     }, {})
   }
 
-  /** @param name  with its package */
+  /** Registers the handlers of a service. @param name  the service's name, including its package */
   add<Service>(name: string, calls: UnaryCalls<Service>, streams: StreamCalls<Service>, large: Record<string, LargeRequest> = {}): void {
     this.#services.add(name)
     const handlers: Readonly<Record<string, unknown>> = { ...calls, ...streams }

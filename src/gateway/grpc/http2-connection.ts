@@ -100,7 +100,7 @@ export class Http2Connection {
     else if (this.#streams.delete(streamId)) stream?.onClosed()
   }
 
-  /** A copy, so that a client that does not read keeps no event buffer alive. */
+  /** Writes a copy of the output to the socket, so that a client that does not read keeps no event buffer alive. */
   #send(output: Buffer): void { this.#socket.write(Buffer.from(output), () => { addon.http2Drained(this.#id) }) }
 
   close(): void {

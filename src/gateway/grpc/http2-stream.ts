@@ -1,6 +1,6 @@
 import { addon } from '../../engine/native.js'
 
-/** Names are in lower case. */
+/** HTTP/2 header fields, by lower-case name. */
 export type Fields = ReadonlyMap<string, string>
 
 export interface StreamListener {
@@ -11,7 +11,7 @@ export interface StreamListener {
   onWritten(): void
   /** Both sides have ended the stream, the client has reset it, or the connection has closed. */
   onClose(): void
-  /** Whether it has been waiting since then for the client to send or to read. */
+  /** Whether the call has been waiting since `sinceMs` for the client to send or to read. */
   isStalledSince(sinceMs: number): boolean
   /** Ends the call, because its memory is needed. */
   finish(error: unknown): void
@@ -19,7 +19,7 @@ export interface StreamListener {
 
 /** Where a stream counts its memory. */
 export interface StreamAccount {
-  /** May end the call. */
+  /** Sets the bytes that the stream holds for waiting input and work. Ends the call if they exceed the budget. */
   setWaiting(bytes: number): void
   close(): void
 }
@@ -74,7 +74,7 @@ export class Http2Stream {
     this.#id = id
   }
 
-  /** @param fields  packed */
+  /** Sends the response headers. @param fields  packed for the addon */
   respond(fields: string, isLast = false): void {
     if (this.hasResponded || this.isEnded) return
     this.hasResponded = true
@@ -87,14 +87,14 @@ export class Http2Stream {
     return !this.isEnded && addon.http2Write(this.#connection, this.#id, bytes, flags) > 0
   }
 
-  /** Call `respond` first. @param trailers  packed */
+  /** Ends the response with trailers. Call `respond` first. @param trailers  packed for the addon */
   end(trailers: string): void {
     if (this.isEnded) return
     addon.http2End(this.#connection, this.#id, trailers)
     this.#discardInput()
   }
 
-  /** A stream closes only when the client has sent all of its request. */
+  /** Reads and discards the remaining input, because a stream closes only when the client has sent all of its request. */
   #discardInput(): void {
     this.isEnded = true
     this.#isPaused = false

@@ -30,7 +30,7 @@ const double = Buffer.alloc(8)
 function layoutOf(type: protobuf.Type): readonly Field[] {
   let fields = layouts.get(type)
   if (fields !== undefined) return fields
-  // Registered before it is filled, because a type may contain itself.
+  // Cache the field list before filling it, because a type may contain itself.
   layouts.set(type, fields = [])
   for (const field of type.fieldsArray.toSorted((left, right) => right.id - left.id)) {
     const { name, id, repeated, resolvedType } = field
@@ -52,7 +52,7 @@ function isWritten(message: Message, field: Field, value: unknown): boolean {
   return field.kind === 'bytes' ? (value as Uint8Array).length > 0 : Boolean(value) || Number.isNaN(value)
 }
 
-/** An upper bound that is exact for small numbers. */
+/** An upper bound of a varint's size, which is exact for small numbers. */
 const varintBytes = (value: number): number => value < 0 || value >= 1 << 28 ? 10 : value < 0x80 ? 1 : value < 0x4000 ? 2 : 4
 
 function valueBytes({ kind, nested }: Field, value: unknown): number {

@@ -20,7 +20,7 @@ export interface ReadingCall extends BudgetedCall {
   readonly isEnded: boolean
   metadata(name: string): string | undefined
   deliver(message: Buffer): void
-  /** While it is held, the reader gets neither bytes nor the end of the request. */
+  /** Pauses or resumes input. While it is paused, the reader gets neither bytes nor the end of the request. */
   holdInput(isHeld: boolean): void
 }
 

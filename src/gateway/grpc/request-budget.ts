@@ -9,7 +9,7 @@ export const smallMessageBytes = 64 << 10
 const stalledMsMax = 10_000
 
 export interface BudgetedCall extends Client {
-  /** Whether it has been waiting since then for its client to send the rest of a request, or to read. */
+  /** Whether the call has been waiting since `sinceMs` for its client to send the rest of a request, or to read. */
   isStalledSince(sinceMs: number): boolean
   finish(error: CallError): void
 }

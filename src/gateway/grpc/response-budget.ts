@@ -65,7 +65,7 @@ export class ResponseBudget {
     return true
   }
 
-  /** For when responses without a claim have used up the memory. @param share  only among the connections of this certificate */
+  /** Evicts the client with the most unread bytes, when unreserved responses fill the memory. @param share  only of this certificate */
   evictLargest(share?: Share): void {
     let largest: ResponseAccount | undefined
     for (const account of this.accounts) {

@@ -68,7 +68,7 @@ export class StreamMemory implements BudgetedCall, StreamAccount {
     this.#stream.listener?.finish(error)
   }
 
-  /** Ends the call if there is no memory. */
+  /** Sets the bytes that the stream holds for waiting input and work. Ends the call if they exceed the budget. */
   setWaiting(bytes: number): void {
     const more = bytes - this.#waitingBytes
     this.#waitingBytes = bytes

@@ -7,7 +7,7 @@ export const valuesMax = 1 << 20
 
 let root: protobuf.Namespace | undefined
 
-/** A packed list counts by its bytes. Stops early once the count is over the limit. */
+/** Counts the values in an encoded message, and stops once over the limit. Each byte of a packed list counts as a value. */
 function countValues(type: protobuf.Type, reader: protobuf.Reader, end: number, before: number): number {
   let count = before
   while (reader.pos < end && count++ < valuesMax) {

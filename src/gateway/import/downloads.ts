@@ -25,7 +25,7 @@ const fileBytesMax = 4 * 2 ** 30
 /** DownloadRequestType.Keyspace: the rule and the range hold client keys. */
 const keyspaceRequest = 1
 
-/** Reads one chunk at most: a file beyond the limit is `invalid`. @throws ExternalStorageError */
+/** Whether a file exists. With a size limit of 0, the read fails as `invalid` after one chunk at most. @throws ExternalStorageError */
 const exists = (storage: ExternalStorage, name: string, signal: AbortSignal): Promise<boolean> =>
   storage.read(name, 0, signal).then(() => true, (error: unknown) => {
     if (error instanceof ExternalStorageError && ['missing', 'invalid'].includes(error.code)) return error.code === 'invalid'
@@ -94,7 +94,7 @@ export class Downloads {
     }
   }
 
-  /** `br restore txn` calls its files raw too. Only there does a file of CF default have one of CF write beside it. */
+  /** Detects a backup file's format. `br restore txn` also marks its files as raw, but only its default-CF files have write-CF siblings. */
   async #formatOf({ name, sst, isRawKv }: pb.DownloadRequest, storage: ExternalStorage, signal: AbortSignal): Promise<TikvFile['format']> {
     const api = this.calls.bareKeys?.api
     const cf = sst!.cfName

@@ -13,7 +13,7 @@ import { importCodecOf } from '../keys/import-keys.js'
 interface Version extends Row { readonly commitTs: Ts }
 interface OlderValues { readonly found: Version[]; readonly keysRead: number }
 
-/** Read committed ignores locks and the safe point. */
+/** The read settings for duplicate detection: read committed, which ignores locks and the safe point. */
 const readAt = (ts: Ts): ReadAt =>
   ({ ts, isolation: 'RC', resolvedLocks: [], committedLocks: [], isReplicaRead: false, needCommitTs: true })
 const withTimestamps = (rows: readonly Row[], commitTs: readonly Ts[]): Version[] =>

@@ -60,7 +60,7 @@ class ImportService {
     return api === undefined ? APIVersion.V2 : api === '1' ? APIVersion.V1 : APIVersion.V1TTL
   }
 
-  /** Clients send the stream to every replica, and each stages it. */
+  /** Stages the rows of a write stream as a file. Clients send the stream to every replica, and each stages its own copy. */
   async write<Batch, Staged extends StagedStream | VersionStream>(stream: RequestStream<StreamRequest<Batch>>, cfName: string,
     open: (meta: pb.SSTMeta) => Staged, add: (staged: Staged, batch: Batch) => Promise<void>): Promise<Sent<pb.WriteResponse>> {
     let staged: Staged | undefined
@@ -88,7 +88,7 @@ class ImportService {
     return stagingOf(this.ports).expiryAfter(Number(ttl))
   }
 
-  /** Without files this is the client's probe for the service. */
+  /** Ingests staged files. Clients send a request without files to probe for the service. */
   async ingest(asked: kvrpcpb.Context | undefined, metas: readonly pb.SSTMeta[], { call }: Caller): Promise<Sent<pb.IngestResponse>> {
     if (metas.length === 0) return {}
     const untilMs = this.env.clock.monotonicMs() + busyMsMax

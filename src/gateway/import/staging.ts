@@ -11,7 +11,7 @@ import { reasonOf, Refused } from '../kv/region-errors.js'
 
 export type Done<T> = (result: Result<T, ServerError>) => void
 
-/** FileUpload in store/ingest/api.ts documents it. */
+/** A file that is being staged. FileUpload in store/ingest/api.ts documents the methods. */
 export interface Upload {
   readonly scratchPath: string | undefined
   addBatches(input: WriteBatches, done: Done<WrittenRows>): void
@@ -27,7 +27,7 @@ export interface Staging {
 }
 
 export interface ImportPorts {
-  /** Undefined while the store is starting. */
+  /** Returns the store's staging area for files to ingest; undefined while the store is starting. */
   readonly staging: () => Staging | undefined
   readonly external: ExternalStorages
   /** The store has no native threads to convert rows. */

@@ -16,7 +16,7 @@ const oldPrefixes: readonly number[] = [0x6d, 0x74]
 export const wrongApiVersion = 'this port serves API V2: connect with API version V2 (keyspace DEFAULT), or use the PD client port, '
   + 'which serves API V1 unless the cluster was created with storage.api-version = 2'
 
-/** A rollback writes each key up to three times, and has to fit one Raft entry. */
+/** The size limit of a batch of keys. A rollback writes each key up to three times, and has to fit into one Raft entry. */
 const batchBytesMax = limits.entryBytesMax / 8
 
 /** Transactional keys are `x`, a keyspace of 3 bytes, and the client's key. @throws Refused */
@@ -60,7 +60,7 @@ export const inBatches = (keys: readonly Uint8Array[], run: RunBatch<Uint8Array>
 
 type RunBatch<Item> = (items: readonly Item[]) => Promise<{ readonly errors: readonly KeyError[] }>
 
-/** An item that is larger than a batch runs alone. */
+/** Runs items in batches that are limited by count and by size. An item above the size limit gets a batch of its own. */
 export async function inSizedBatches<Item>(
   items: readonly Item[], bytesOf: (item: Item) => number, run: RunBatch<Item>,
 ): Promise<readonly KeyError[]> {

@@ -21,7 +21,7 @@ const keyFields: ReadonlySet<string> =
 const keyless: ReadonlySet<string> = new Set(['context', 'regionError', 'header', 'execDetailsV2'])
 
 const isMessage = (value: unknown): value is Message => typeof value === 'object' && value !== null && !(value instanceof Uint8Array)
-/** Keeps the prototype, which holds the defaults of the fields that were not sent. */
+/** Copies a decoded message with its prototype, which holds the defaults of the fields that were not sent. */
 const copyOf = (message: Message): Record<string, unknown> =>
   Object.assign(Object.create(Object.getPrototypeOf(message) as object) as object, message)
 

@@ -37,7 +37,7 @@ export function commandsOf(message: Uint8Array, arrivedAtMs: number): readonly U
   return requests.map((bytes, at) => ({ id: ids[at]!, arrivedAtMs, bytes }))
 }
 
-/** Stops as soon as either list is over the limit. */
+/** Extracts a message's encoded commands and their ids. Stops as soon as either list exceeds `messageCommandsMax`. */
 function split(message: Uint8Array): { readonly requests: readonly Uint8Array[]; readonly ids: readonly CommandId[] } {
   const reader = new WideReader(message)
   const requests: Uint8Array[] = []
@@ -54,7 +54,7 @@ function split(message: Uint8Array): { readonly requests: readonly Uint8Array[];
 
 const splitter = { decode: split }
 
-/** Bytes are a BatchCommandsResponse that holds one response and no id. */
+/** A command's response: an object, or an encoded BatchCommandsResponse that holds one response and no id. */
 export type CommandResponse = Sent<BatchedResponse> | Uint8Array
 
 const responses = codecOf<BatchCommandsResponse>('tikvpb.BatchCommandsResponse')

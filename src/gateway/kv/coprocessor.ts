@@ -76,7 +76,7 @@ class CallCancels {
   }
 }
 
-/** A decoded message inherits the fields that were not sent, so a spread would lose them. */
+/** Returns a decoded message with some fields replaced. A spread would lose the inherited defaults of fields that were not sent. */
 const withFields = <Message extends object>(message: Message, fields: Partial<Message>): Message =>
   Object.assign(Object.create(message) as Message, fields)
 

@@ -7,7 +7,7 @@ import { LockResult } from '../generated/kvrpcpb.js'
 import { BackwardWriter } from '../grpc/backward-writer.js'
 import { TxnCommand } from './txn-requests.js'
 
-/** Upper bounds of what surrounds the keys and values: for a response, and for each of its keys. */
+/** Upper bounds of the encoding overhead, beyond keys and values: per response, and per key. */
 const [responseBytes, itemBytes] = [96, 32]
 /** The field number of each command in a batch. */
 const PointCommand = { Get: 1, RawGet: 13, RawPut: 15 } as const

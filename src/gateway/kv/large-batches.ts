@@ -11,7 +11,7 @@ type Split = Pick<Commands, 'RawBatchPut' | 'RawBatchDelete' | 'KvCheckSecondary
 
 const { batchKeysMax } = limits
 
-/** Keeps the prototype, which holds the defaults of a decoded message. */
+/** Copies a decoded request with some fields replaced. It keeps the prototype, which holds the default values. */
 const changed = <Request extends object>(request: Request, fields: Partial<Request>): Request =>
   Object.assign(Object.create(Object.getPrototypeOf(request) as object) as Request, request, fields)
 

@@ -9,7 +9,7 @@ import { deadlockOut, keyErrorOut } from './key-errors.js'
 import { answered, checkAnswerBytes, inText } from './store-calls.js'
 import type { StoreCalls } from './store-calls.js'
 
-/** TiDB's tags have about 100 bytes. */
+/** The longest tag that is kept for a lock wait. TiDB's tags have about 100 bytes. */
 const tagBytesMax = 512
 
 /** The tag that a lock wait is reported with. A longer one is dropped, because a part of it could not be decoded. */
@@ -18,10 +18,10 @@ export const waitTagOf = (context: kvrpcpb.Context | undefined): Uint8Array | un
   return tag !== undefined && tag.length > 0 && tag.length <= tagBytesMax ? Uint8Array.from(tag) : undefined
 }
 
-/** The store applies its own limits. */
+/** A ListLockWaits request for all waits. The store applies its own limits. */
 const everything = { queuesMax: 2 ** 31, waitersMax: 2 ** 31 }
 
-/** client-go compares the hash with those of its caller's keys, which have no keyspace prefix. The library is loaded on first use. */
+/** The key hash for deadlock errors. It omits the keyspace prefix, as client-go's does. The library is loaded on first use. */
 async function keyHasher(codec: KeyCodec): Promise<(storedKey: Uint8Array) => bigint> {
   const { fingerprint64 } = await import('farmhash-modern')
   return storedKey => fingerprint64(codec.toLogical(storedKey))

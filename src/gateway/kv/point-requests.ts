@@ -60,7 +60,7 @@ export function pointRequestOf(bytes: Uint8Array): PointRequest | undefined {
 
 const endOf = (reader: WideReader): number => reader.uint32() + reader.pos
 
-/** An unsafe integer becomes 0, as in StoreCalls. */
+/** Reads a 64-bit id. One that is not a safe integer becomes 0, as in StoreCalls. */
 function idOf(reader: WideReader): number {
   const id = Number(reader.wide())
   return Number.isSafeInteger(id) ? id : 0

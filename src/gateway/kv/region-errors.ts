@@ -13,7 +13,7 @@ export class Refused extends Error {
 
 /** A timestamp that is ahead of PD. TiKV reports it as a region error; client-go matches the first words and does not retry. */
 export class FutureTimestamp extends Refused {
-  /** The response also carries it as a key error, for programs that look only there. */
+  /** The error's text, which the response also carries as a key error, for programs that check only those. */
   readonly abort: string
 
   constructor({ reason, startTs, detail }: KeyError & { readonly kind: 'Abort' }) {
@@ -76,7 +76,7 @@ export function regionErrorOut(error: RegionError): Out {
   }
 }
 
-/** The client matches both texts, and then tries another replica at once. */
+/** The region error for an expired deadline. The client matches both texts, and then tries another replica at once. */
 export const lateOut: Out = { message: 'Deadline is exceeded', serverIsBusy: { reason: 'deadline is exceeded' } }
 
 /** For responses that have no field for a request error. Clients neither retry nor ignore this kind of region error. */

@@ -1,7 +1,7 @@
 import { Quota } from '../../common/quota.js'
 import type { Caller } from '../grpc/call.js'
 
-/** What a request costs beside its bytes. */
+/** The memory that a running request counts for, in addition to its encoded size. */
 const overheadBytes = 4 << 10
 
 /** The memory of the requests that a store is running, for all clients together. */

@@ -3,7 +3,7 @@ import type { RequestContext } from '../../wire/messages.js'
 import type { Caller } from '../grpc/call.js'
 import type { StoreCalls } from './store-calls.js'
 
-/** What a store splits at once. client-go sends up to 2,048 keys. */
+/** The most split keys in one request to the store. client-go sends up to 2,048. */
 const partKeysMax = 1_024
 
 /** @param keys  engine keys, in order @returns the new regions, in order @throws Refused */

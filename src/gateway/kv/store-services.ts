@@ -36,7 +36,7 @@ import { addUnsupportedServices, unsupportedCommands } from './unsupported.js'
 export interface StoreGrpcOptions extends StoreCallsOptions, BackupServiceOptions {
   readonly destroyRange: DestroyRange
   readonly coprocessor?: Coprocessor
-  /** Without it the port has no ImportSST service. */
+  /** The dependencies of the ImportSST service. If absent, the port does not offer that service. */
   readonly imports?: ImportPorts
   /** The addresses at which the cluster's stores serve this port's key view. Calls are forwarded to these only. Default: none. */
   readonly storeAddresses?: () => Promise<readonly string[]>
@@ -80,7 +80,7 @@ function withDetails(commands: UnaryCalls<TikvService>, calls: StoreCalls): Unar
   return { ...commands, ...Object.fromEntries(detailed.map(name => [name, timed(commands[name] as Command)])) }
 }
 
-/** Beyond the limit, clients get ServerIsBusy and retry. */
+/** Wraps commands with a limit on the memory of running requests. Beyond it, clients get ServerIsBusy and retry. */
 export function bounded<Commands extends object>(commands: Commands, limit: RunningRequests | number): Commands {
   const running = typeof limit === 'number' ? new RunningRequests(limit) : limit
   const overloaded = { regionError: regionErrorOut({ kind: 'ServerIsBusy', reason: 'too many requests under way', backoffMs: 1_000 }) }

@@ -54,7 +54,7 @@ export const readCommands = (calls: StoreCalls): Reads => ({
   ReadIndex: answered(inRegionError, (request, caller) => readIndex(calls, request, caller)),
 })
 
-/** Each range is checked against the in-memory locks, all in one event-loop iteration. */
+/** The most ranges in a ReadIndex request. All are checked against the in-memory locks in one event-loop iteration. */
 const readIndexRangesMax = 1_024
 
 /** This is a follower's request to its leader, so only a leader serves it, even if the context allows replica reads. */

@@ -39,7 +39,7 @@ export const statusCommands = (calls: StoreCalls): Status => ({
     const [error] = await inBatches(keys, some => calls.ask('KvResolveLock', { ...request, keys: some }, caller))
     return error === undefined ? {} : { error: keyErrorOut(error) }
   }),
-  /** A hint for caches that karst does not have. */
+  /** Does nothing: the request is a hint for transaction status caches, which karst's stores do not have. */
   BroadcastTxnStatus: () => Promise.resolve({}),
 })
 

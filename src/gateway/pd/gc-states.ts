@@ -20,12 +20,12 @@ type GcStateCalls = 'AdvanceTxnSafePoint' | 'AdvanceGCSafePoint' | 'SetGCBarrier
 type Request = Pick<SetGlobalGCBarrierRequest, 'header'> & { readonly keyspaceScope?: KeyspaceScope | undefined }
 
 const nullKeyspace = 0xffff_ffff
-/** Global barriers have ids of their own. Their owners get this prefix. */
+/** The owner prefix of global GC barriers, whose ids are a separate namespace. */
 const globalPrefix = 'global:'
 /** As after UpdateGCSafePoint, karst's own collector pauses for this long. */
 const holdMs = 30 * 60_000
 
-/** Becomes the error in the response's header. */
+/** Rejects a request with an error in the response's header. */
 class Refusal extends Error {}
 
 const higher = (left: bigint, right: bigint): bigint => left > right ? left : right
@@ -53,7 +53,7 @@ async function advanceTxnSafePoint(pd: PdClient, target: bigint) {
   const ts = toTs(higher(oldSafePoint, blocker?.ts ?? target))
   const after = await pd.setGcBarrier({ owner: collector, ts, ttlMs, reason: 'the transaction safe point of an external collector' })
   if (target < oldSafePoint) {
-    // The collector stops here, and PD must still learn how much history it keeps. A raise below the safe point only records that.
+    // The refusal stops the collector, so report its target now: PD must know how much history it keeps. The safe point stays.
     if (target <= before.safePoint) await pd.raiseSafePoint(toTs(target))
     throw new Refusal(`[PD:gc:ErrDecreasingTxnSafePoint]the txn safe point is ${oldSafePoint}, and cannot go back to ${target}`)
   }

@@ -109,7 +109,7 @@ export async function previousRegion(pd: PdClient, key: Uint8Array): Promise<Reg
 
 type Range = Pick<pdpb.KeyRange, 'startKey' | 'endKey'>
 
-/** Collects the pages that PD returns. */
+/** Lists up to `regionsMax` regions of a range, fetching them from PD page by page. */
 async function scanRegions(pd: PdClient, { startKey, endKey }: Range, regionsMax: number): Promise<readonly RegionRoute[]> {
   const routes: RegionRoute[] = []
   for (let start = startKey; routes.length < regionsMax;) {

@@ -150,7 +150,7 @@ interface MembersNow {
   readonly leader: Sent<pdpb.Member>
 }
 
-/** A member without a URL for the port is left out. This one can always stand in for the leader. */
+/** Lists the PD members that have a URL for this port. If the leader has none, this member is reported as the leader. */
 async function membersNow({ client: { pd }, name: ownName, memberId: ownId, url, memberUrls }: PdGrpcOptions): Promise<MembersNow> {
   const [members, urls] = await Promise.all([pd.getMembers(), memberUrls?.()])
   const own = { name: ownName, memberId: BigInt(ownId()), clientUrls: [url()], peerUrls: [url()] }

@@ -14,7 +14,7 @@ interface SplitPlace {
 
 type Split = Pick<pdpb.SplitRegionsResponse, 'finishedPercentage' | 'regionsId'> & { readonly refusal: string | undefined }
 
-/** Stay below the three seconds that clients wait. */
+/** How long splits are retried: less than the three seconds that clients wait. */
 const waitMsMax = 2_500
 const pauseMs = 50
 

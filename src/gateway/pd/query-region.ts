@@ -70,7 +70,7 @@ async function query(pd: PdClient, view: BareKeys | undefined, request: pdpb.Que
 
 type Stream = BidiStream<pdpb.QueryRegionRequest, pdpb.QueryRegionResponse>
 
-/** @param viewOf  undefined: the V2 view */
+/** Serves a QueryRegion stream. @param viewOf  resolves to the port's key translation, or to undefined for API V2 */
 export const queryRegionStream = (pd: PdClient, viewOf: () => Promise<BareKeys | undefined>) => async (stream: Stream): Promise<void> => {
   try {
     for await (const request of stream) {

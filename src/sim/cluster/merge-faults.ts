@@ -17,9 +17,9 @@ interface MergeScene extends Scene {
   diskOf(node: SimNode): SimDisk | undefined
 }
 
-/** The stall is long enough for PD's merge operator to reach the source with one of its next heartbeats. */
+/** How long an engine stalls before a merge: enough for PD's operator to reach the source region with one of its next heartbeats. */
 const stallMs = 1_500
-/** The stall is long enough for the oracles to run once. */
+/** How long an engine stalls when a merge commits: enough for the oracles to run once. */
 const commitStallMs = 200
 const transferMs = 20
 

@@ -14,7 +14,7 @@ const textOf = ({ confVer, version, term }: Known): string => `epoch ${confVer}:
 
 /** Checks that a PD leader's record of a region never goes back, however late a report arrives. */
 export class PdAudit {
-  /** Keyed by `leadership:region`. */
+  /** The last record seen of each region under each PD leader, keyed by `leadership:region`. */
   readonly #seen = new Map<string, Known>()
 
   look({ node, pd }: PdHost): void {

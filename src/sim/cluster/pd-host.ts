@@ -24,9 +24,9 @@ const pdPeerPort = 2380
 export class PdHost {
   pd: PdNode | undefined
   links: RaftLinks | undefined
-  /** 0 if the machine is spare or is waiting to join. */
+  /** The PD member's id; 0 if the machine is spare or is waiting to join. */
   memberId: number
-  /** True if no PD process runs on it. */
+  /** True if no PD process runs on this machine. */
   isSpare: boolean
   readonly #founders: readonly PdMember[]
 

@@ -145,7 +145,7 @@ export class ReplicaProber {
 const without = (rows: readonly string[], others: readonly string[]): string =>
   rows.filter(row => !others.includes(row)).map(row => row.slice(0, 200)).join(' ') || 'nothing'
 
-/** Undefined if the region holds no transactional key. */
+/** The part of a region's range that can hold transactional keys; undefined if there is none. */
 function rangeIn({ region }: PeerInfo): typeof txnRange | undefined {
   const start = compareBytes(region.startKey, txnRange.start) > 0 ? region.startKey : txnRange.start
   const end = endWithin(txnRange.end, region)

@@ -18,7 +18,7 @@ import { ClusterWorld } from './world.js'
 import { describeZones, withZones } from './zones.js'
 
 const file = 'sim/cluster/run.ts'
-/** Counts only the time during which all machines are up. */
+/** The time limit for the cluster's bootstrap. Only the time during which all machines are up counts. */
 const formMsMax = 60_000
 /** After healing: the deadline for accepting writes (LIVE), and for all replicas to be in place and equal (CONV). */
 const liveMsMax = 10_000

@@ -27,7 +27,7 @@ export interface Scene {
   readonly oracles: ClusterOracles
   readonly nemesis: Nemesis
   readonly secret: ClusterSecret
-  /** One per PD machine: the founders, then the spares. */
+  /** The member of each PD machine: the initial members, then the spares. */
   readonly members: readonly PdMember[]
   readonly pdAddresses: readonly string[]
   readonly keys: readonly string[]

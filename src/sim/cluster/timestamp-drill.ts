@@ -34,7 +34,7 @@ const rules = {
   commit: 'a repeated prewrite keeps its commit timestamp',
   ends: 'the drill of timestamps runs to its end',
 } as const
-/** The injected delay is shorter than a store waits for PD. */
+/** How long a link is delayed: less than a store waits for a timestamp from PD. */
 const heldMs = 300
 const drillMsMax = 60_000
 /** Two keys that lie in different regions. */
@@ -80,9 +80,9 @@ function check(holds: boolean, rule: keyof typeof rules, text: string): void {
 class Drill {
   readonly #world: ClusterWorld
   readonly #env: SimEnv
-  /** Lets stores obtain its timestamps. */
+  /** A client that lets the stores fetch its timestamps. */
   readonly #far: KarstClient
-  /** Gets its timestamps from PD. */
+  /** A client that fetches its timestamps from PD itself. */
   readonly #near: KarstClient
   readonly #channel: ReturnType<typeof channelsFrom>
   readonly #pdName: string
@@ -120,7 +120,7 @@ class Drill {
     check(this.#far.metrics()['client_store_timestamps_total']! > 20, 'ends', 'the client has hardly used timestamps from stores')
   }
 
-  /** PD's response to an earlier request is held, and a timestamp is issued meanwhile. */
+  /** Checks that reads get fresh, distinct timestamps while PD's response to the store's earlier request is delayed. */
   async #afterArrival(open: () => Reader): Promise<void> {
     const [earlier, ...later] = [open(), open(), open()]
     this.#hold(this.#pdName, this.#leader.name)

@@ -102,7 +102,7 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
   readonly replicaProber: ReplicaProber
   readonly clientCrashes: ClientCrashes = new ClientCrashes(this)
   readonly transactions: Transactions
-  /** Present only in runs with transactions. */
+  /** The client that watches all commits. Present only in runs with transactions. */
   readonly watcher: Watcher | undefined
   readonly zoneActivity: ZoneActivity | undefined
   readonly hosts: Hosts | undefined
@@ -271,7 +271,7 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
     })
   }
 
-  /** Stores may collect garbage at a safe point before the next periodic check has recorded it. */
+  /** The highest safe point, read from PD's members, because stores may run GC at it before the next periodic check records it. */
   #latestSafePoint(): Ts {
     return this.pdHosts.reduce((ts, { pd }) => pd === undefined ? ts : laterTs(ts, pd.state.gc.safePoint), this.book.safePoint)
   }

@@ -82,7 +82,7 @@ export class ZoneActivity {
     env.post(this.#random.float() * scene.plan.safetyMs / 2, () => { scene.watch(this.#node, env, this.#useLargeValue()) })
   }
 
-  /** The distances stay, so the cluster must converge and become idle across them. */
+  /** Ends the faults between zones but keeps their latencies, with which the cluster must still converge and become idle. */
   heal(): void {
     this.#geography.heal()
     for (const [zone, other, { rttMs }] of this.#scene.plan.geo?.paths ?? []) this.#geography.setPath(zone, other, { rttMs })

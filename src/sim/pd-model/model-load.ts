@@ -21,7 +21,7 @@ export interface ModelClients {
 const writeCost = { leader: 3, follower: 0.8 }
 /** A store at a share of its maximum load is busy for `share ** busyExponent` of the time, because its batches are smaller. */
 const busyExponent = 0.6
-/** Bounds the model's own work. */
+/** The most requests that are sampled per region at a time, which bounds the model's own CPU cost. */
 const samplesMax = 2_000
 
 /** Gives a model's stores limited CPU, and derives the load of its regions from clients. Stores split by load with the real code. */

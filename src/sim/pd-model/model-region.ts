@@ -6,7 +6,7 @@ import type { PeerRef, Region } from '../../common/region.js'
 export interface ModelRegion {
   readonly regionId: RegionId
   start: number
-  /** `keysEnd` means unbounded. */
+  /** The region's end key. `keysEnd` means unbounded. */
   end: number
   confVer: number
   version: number

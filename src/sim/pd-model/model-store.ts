@@ -20,7 +20,7 @@ export class ModelStore {
   bytes = 0
   syncMs = 1
   isStopping = false
-  /** Set by ModelLoad. */
+  /** How busy the store is, as ModelLoad computes it. */
   busyPercent: number | undefined
   /** The store runs, but its messages do not reach PD. */
   isMute = false

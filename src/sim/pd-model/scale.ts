@@ -13,7 +13,7 @@ export interface ScaleResult extends CaseResult {
   readonly heapBytesPerRegion: number
   /** The peak of the process, including the model's own copy of every region. */
   readonly rssBytes: number
-  /** Fractions of one core. */
+  /** PD's CPU use while idle and while balancing, as fractions of one core. */
   readonly idleLoad: number
   readonly balancingLoad: number
   readonly storesAdded: number

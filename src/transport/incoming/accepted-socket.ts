@@ -31,7 +31,7 @@ export class AcceptedSocket implements Connection {
   #socket: LowerSocket | undefined
   #isEnded = false
   #unreadPongBytes = 0
-  /** Defined only if the underlying socket can pause. */
+  /** Pauses or resumes reading. Defined only if the underlying socket can pause. */
   readonly pause?: (isPaused: boolean) => void
 
   constructor(env: Env, socket: LowerSocket, admission: Admission, address: string, readonly remote: string) {
@@ -69,7 +69,7 @@ export class AcceptedSocket implements Connection {
 
   // ---- events from the underlying socket
 
-  /** @param message borrowed */
+  /** Passes a WebSocket message to the handler. @param message  valid only during the call */
   onMessage(message: Uint8Array, isBinary: boolean): void {
     if (this.#isEnded) return
     if (!isBinary) return this.#end(1003, 'binary messages only')

@@ -1,6 +1,6 @@
 import type { RpcHandlerContext } from '../api.js'
 
-/** Further cancellations are not recorded, which only causes unneeded responses. */
+/** The most cancellations that are recorded per connection. Ignoring further ones only causes unneeded responses. */
 const cancelledMax = 4_096
 
 /** Tracks the requests of one connection that were cancelled before their response. */
@@ -14,7 +14,7 @@ export class CancelledRequests {
     return { ...context, onAbandoned: stop => { (this.#stops ??= new Map()).set(id, stop) } }
   }
 
-  /** Stops all such requests, because the connection has closed. */
+  /** Stops all running requests that can be stopped, because the connection has closed. */
   stopAll(): void { for (const stop of this.#stops?.values() ?? []) stop() }
 
   /** Records a cancellation. @returns false if the set is full, and the response will be sent anyway */

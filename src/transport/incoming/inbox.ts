@@ -27,7 +27,7 @@ export class Inbox {
   get bytes(): number { return this.#bytes }
   get isEmpty(): boolean { return this.#next.length === 0 && (!this.#isReading || this.#reader.isAtEnd) }
 
-  /** @param bytes owned */
+  /** Queues a received message, and takes ownership of its bytes. */
   push(bytes: Uint8Array, arrivedAtMs: number): void {
     this.#bytes += bytes.length
     this.#held.inboxBytes += bytes.length

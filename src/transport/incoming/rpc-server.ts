@@ -29,11 +29,11 @@ export interface RpcServerOptions {
   readonly address: string
   /** The network to listen on. Default: that of `env`. */
   readonly network?: Pick<Network, 'listen'> | undefined
-  /** Called for every connection, because the cluster id may become known later. */
+  /** Returns this node's Hello. Called for every connection, because the cluster id may become known later. */
   readonly hello: () => Hello
-  /** Stores and PD members that connect must prove that they know it. */
+  /** The cluster secret. Stores and PD members that connect must prove that they know it. */
   readonly secret: ClusterSecret
-  /** For nodes that peers of their own role connect to. One instance serves all of a node's listeners and outgoing links. */
+  /** Tracks the incarnations of peers with this node's role, if any connect. All of a node's listeners and outgoing links share it. */
   readonly incarnations?: Incarnations | undefined
   readonly handlers: RpcHandlers
   /** Receives Raft messages from other nodes; the bytes are owned. Without it, Raft frames are refused. */

@@ -45,7 +45,7 @@ const requestKindMin = 16
 export class ServerConnection implements ConnectionHandler, Schedulable, Unfinished {
   readonly #parts: ServerParts<ServerConnection>
   readonly #connection: Connection
-  /** The connection, or the client for which another node has opened it. */
+  /** The sender of the requests: the remote side, or on a relayed connection the original client. */
   #caller: Caller
   /** Set if this server only relays the connection. */
   #tunnel: Tunnel | undefined

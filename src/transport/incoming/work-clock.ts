@@ -1,6 +1,6 @@
 import type { Clock } from '../../common/env.js'
 
-/** Shorter gaps are not worth a system call to read the CPU time. */
+/** The CPU time is read only if this long has passed since the last clock reading, because it costs a system call. */
 const gapMsMin = 0.25
 
 /**

@@ -8,7 +8,7 @@ type Budgets = Pick<ServerParts<never>, 'responseMemory' | 'requests' | 'needMem
 // Hot path: measure changes with bench/micro/transport.ts.
 export class ConnectionMemory {
   readonly #budgets: Budgets
-  /** Set when the client is known. Until then it can make no request. */
+  /** The client's share of the request memory. Set once the client is identified; until then it can make no request. */
   #requests: Share | undefined
   #responses: Share | undefined
   /** The bytes reserved for responses that are being built. */

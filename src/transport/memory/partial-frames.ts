@@ -11,7 +11,7 @@ export interface Unfinished {
 }
 
 export interface UnfinishedLimits {
-  /** The limit for all connections together. */
+  /** The memory limit for the incomplete frames of all connections together. */
   readonly bytesMax: number
   /** How far a frame may fall behind the minimum rate. */
   readonly msMax: number

@@ -57,9 +57,9 @@ export function unreservedBytes(name: RpcName, result: RpcResult<RpcName>): numb
 const overrunFactor = 4
 
 export interface MemoryLimits {
-  /** The limit for all connections together. */
+  /** The limit on response memory for all connections together. */
   readonly bytesMax: number
-  /** The limit for one connection. */
+  /** The limit on response memory for one connection. */
   readonly shareBytesMax: number
 }
 

@@ -35,9 +35,9 @@ export interface LinkOwner {
 export interface LinkParts {
   readonly env: Env
   readonly address: string
-  /** Called at the dial, and again until the cluster id is known. */
+  /** Returns this side's Hello. Called at the dial, and again until the cluster id is known. */
   readonly hello: () => Hello
-  /** Set for nodes. A client has none. */
+  /** The cluster secret. Only nodes have it; undefined for a client. */
   readonly secret: ClusterSecret | undefined
   /** The failure log, shared by all of the owner's connections to this address. */
   readonly log: LinkLog

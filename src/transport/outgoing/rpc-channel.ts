@@ -21,11 +21,11 @@ import type { Outgoing, SegmentSender } from '../segments/segment-sender.js'
 export interface ChannelOptions {
   readonly env: Env
   readonly address: string
-  /** Called at every dial. */
+  /** Returns this side's Hello. Called at every dial. */
   readonly hello: () => Hello
   /** Set for a store or PD member, which authenticates both itself and the server. */
   readonly secret?: ClusterSecret | undefined
-  /** Share one among the channels that use the same signals. Default: a new one. */
+  /** Listens to the calls' abort signals. Channels that use the same signals should share one. Default: a new one. */
   readonly aborts?: AbortWatch | undefined
   /** The path state, shared by a node's connections to one other node. Default: a new one. */
   readonly path?: PeerPath | undefined

@@ -25,7 +25,7 @@ export class Pacer {
 
   constructor(env: Env) { this.#env = env }
 
-  /** The stream is served from the next `pump` until it has no segment. */
+  /** Adds a stream, which is served from the next `pump` until it has no segment left. */
   add(stream: PacedStream): void { this.#ready.add(stream) }
 
   remove(stream: PacedStream): void {

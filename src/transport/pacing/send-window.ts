@@ -34,9 +34,9 @@ interface Round {
   readonly startMs: number
   rttMsMin: number
   wantedBytes: number
-  /** The most that one receipt confirmed beyond its newest flight. */
+  /** The most bytes that a single receipt confirmed, not counting the newest send that it covers. */
   batchBytes: number
-  /** A sender had to wait. */
+  /** Whether a sender had to wait during this round trip. */
   isLimited: boolean
 }
 
@@ -52,7 +52,7 @@ export class SendWindow {
   /** The round-trip time without queues. */
   #baseMs = Infinity
   #latestRttMs = Infinity
-  /** When the window last limited a sender, and the largest window wanted from half of `validMs` after that on. */
+  /** When the window was last needed. `#peakBytes` is the largest window wanted more than `validMs / 2` after that. */
   #neededAtMs = 0
   #peakBytes = 0
   #inFlight = 0
@@ -71,7 +71,7 @@ export class SendWindow {
   get #targetMs(): number { return Math.min(Math.max(this.#baseMs / 4, windowLimits.targetMsMin), windowLimits.targetMsMax) }
   get #bytesPerMs(): number { return windowLimits.paceGain * this.#bytes / (this.#baseMs + this.#targetMs) }
 
-  /** Call it at least once before anything is sent. */
+  /** Records a measured round-trip time. Call it at least once before anything is sent. */
   observeRtt(ms: number): void {
     this.#latestRttMs = ms
     this.#baseMs = Math.min(this.#baseMs, ms)

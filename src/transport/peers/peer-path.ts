@@ -31,9 +31,9 @@ export class PeerPath {
   #slowUntilMs = -Infinity
   #pacer: Pacer | undefined
 
-  /** 0 until it has been measured. */
+  /** The path's round-trip time; 0 until it has been measured. */
   get rttMs(): number { return this.#rttMs }
-  /** 0 until something has been paced. */
+  /** The size of the send window; 0 until something has been paced. */
   get windowBytes(): number { return this.#pacer?.window.bytes ?? 0 }
 
   addRtt(ms: number): void {
@@ -56,7 +56,7 @@ export class PeerPath {
    */
   isFarOrSlow(nowMs: number): boolean { return this.isInOtherZone || this.#lowestRttMs >= farRttMsMin || nowMs < this.#slowUntilMs }
 
-  /** Call it after a round trip has been measured. */
+  /** Returns the path's pacer, which is created on first use. Call it only after a round trip has been measured. */
   pacer(env: Env): Pacer {
     if (this.#pacer !== undefined) return this.#pacer
     this.#pacer = new Pacer(env)

@@ -9,7 +9,7 @@ const reportedMax = 256
 
 interface Known {
   readonly path: PeerPath
-  /** '' if the node has no zone. */
+  /** The other node's zone; '' if it has none. */
   zone: string
   /** The path's bytes that are already counted by zone. */
   sentBytes: number

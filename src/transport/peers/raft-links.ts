@@ -24,7 +24,7 @@ export interface RaftLinksOptions {
   readonly compression?: Compression | undefined
   /** Called when an authenticated node reports a newer incarnation of this one. This process must then exit. */
   readonly onSuperseded?: (() => void) | undefined
-  /** Called at every dial. undefined if the address is not known now. */
+  /** Returns a store's address, or undefined if it is not known now. Called at every dial. */
   readonly addressOf: (to: StoreId) => string | undefined
   /** onUp and onDown are called in later event-loop iterations, and alternate: up, down, up … */
   readonly onUp?: ((to: StoreId, theirs: Hello) => void) | undefined

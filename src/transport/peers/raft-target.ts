@@ -35,7 +35,7 @@ export interface RaftTargetParts {
   readonly counters: Counters
   readonly paths: PeerPaths
   readonly compression: Compression | undefined
-  /** Shared by all targets, for one frame at a time. */
+  /** The buffer for encoding frames. All targets share it, for one frame at a time. */
   readonly writer: FrameWriter
   readonly ends: StaggeredEnds
   readonly onUp: (to: StoreId, theirs: Hello) => void
@@ -67,13 +67,13 @@ const envelopeBytesMax = limits.frameBytesMax - frameOverheadBytes
  * half full, small ones at three quarters, and other messages when it is full.
  */
 export class RaftTarget implements LinkOwner {
-  /** Whether it is in RaftLinks' list of targets to flush. */
+  /** Whether this target is in RaftLinks' list of targets to flush. */
   isDirty = false
   readonly #parts: RaftTargetParts
   readonly #env: Env
   readonly #backoff: Backoff
   readonly #path: PeerPath
-  /** Set while the link is ready, if it has segments. */
+  /** The queues of paced appends. Set while the link is ready, if it supports segments. */
   #appends: AppendQueues | undefined
   #log: LinkLog | undefined
   #link: Link | undefined
@@ -220,7 +220,7 @@ export class RaftTarget implements LinkOwner {
     this.#link = new Link({ env: this.#env, address, hello, secret, log: this.#logOf(address), path: this.#path, compression }, this)
   }
 
-  /** The store's address may have changed. */
+  /** Returns the connection log for an address, and starts a new one if the store's address has changed. */
   #logOf(address: string): LinkLog {
     if (this.#log?.address !== address) this.#log = new LinkLog(this.#env, address)
     return this.#log

@@ -25,7 +25,7 @@ interface Lane {
 export interface AppendPorts {
   /** Staggers the ends of large frames. The connections to all other stores share it. */
   readonly ends: StaggeredEnds
-  /** @returns the consecutive parts of their frame; none if the envelopes were dropped */
+  /** Encodes Raft messages as one frame. @returns the frame's consecutive parts; none if the messages were dropped */
   encode(envelopes: readonly RaftEnvelope[]): readonly Uint8Array[]
   /** When the response to an append that is written now will be overdue. */
   overdueAtMs(): number

@@ -33,7 +33,7 @@ export class PacedInput {
     this.#ports = ports
   }
 
-  /** The sender's pings are queued behind its data, so it needs another sign that the data arrives. */
+  /** Schedules periodic Receipts while bytes arrive. The sender needs that sign of progress, because its pings queue behind its data. */
   onBytes(nowMs: number): void {
     if (this.#unansweredSinceMs > nowMs) this.#unansweredSinceMs = nowMs
     else if (nowMs - this.#unansweredSinceMs >= transportLimits.receiptMs) this.#request(0)

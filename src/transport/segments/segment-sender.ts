@@ -34,7 +34,7 @@ export interface Outgoing {
 export interface SenderParts {
   readonly env: Env
   readonly path: PeerPath
-  /** Set if the other side can decompress. */
+  /** The codec for compressing segments. Set only if the other side can decompress. */
   readonly compression: Compression | undefined
   readonly send: (bytes: Uint8Array) => void
 }

@@ -84,7 +84,7 @@ export class DialledSocket implements Connection, MessageSink {
     })
   }
 
-  /** The server gets nothing but the reason. */
+  /** Closes the connection to a rejected server, after sending it only the reason. */
   #rejectServer(socket: Socket, problem: string): void {
     this.#lastError ||= problem
     socket.end(`${refusalHeader}: ${problem}\r\n`, () => socket.destroy())

@@ -3,7 +3,7 @@ import type { Socket } from 'node:net'
 
 interface TcpSocket { _handle?: { readonly fd?: number; close(): void } | null }
 
-/** Negative: the socket is encrypted or closed, or the platform has no descriptors for sockets. Valid until the socket is used again. */
+/** A socket's file descriptor, valid until the socket is used again. Negative if it is encrypted or closed, or the platform has none. */
 export const descriptorOf = (socket: Socket): number => 'encrypted' in socket ? -1 : (socket as TcpSocket)._handle?.fd ?? -1
 
 /** Closes Node's descriptor after the caller has duplicated it. The socket object stays open until it is destroyed. */

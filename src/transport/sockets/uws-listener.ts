@@ -79,7 +79,7 @@ export class UwsListener implements Listener {
     return isListening
   }
 
-  /** The library calls the callback before `listen` returns. */
+  /** Starts listening. uWebSockets.js calls the callback before `listen` returns. */
   #open(): void {
     this.#app.listen(this.#place.host, this.#place.port, socket => { this.#listening = socket === false ? undefined : socket })
   }

@@ -83,7 +83,7 @@ export class MessageReader {
     this.#sink.onFrames(end >= givenBytesMin ? frames : copyBytes(frames))
   }
 
-  /** Consumes nothing if the header is incomplete. */
+  /** Parses a WebSocket frame header, and consumes nothing if it is incomplete. @returns the protocol violation, if any */
   #readHeader(): string | undefined {
     const at = this.#at
     const here = this.#to - at

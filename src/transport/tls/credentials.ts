@@ -33,10 +33,10 @@ export interface LoadedTls {
 }
 
 export interface CredentialHooks {
-  /** Replaced files are used only when this has resolved. */
+  /** Validates reloaded TLS files. They are used only after it has resolved. */
   readonly check?: (loaded: LoadedTls) => Promise<void>
   readonly onReloaded?: (loaded: LoadedTls) => void
-  /** Called once for each new reason. The earlier files stay in use. */
+  /** Called when reloading the TLS files fails, once for each new reason. The earlier files stay in use. */
   readonly onReloadFailed?: (reason: string) => void
 }
 
@@ -48,7 +48,7 @@ type Part = keyof typeof partNames
 
 export const expiryMsOf = (certificate: X509Certificate): number => Date.parse(certificate.validTo)
 
-/** '': the subject has no common name, or several. */
+/** The certificate's common name; '' if its subject has none, or several. */
 export function commonNameOf(certificate: X509Certificate): string {
   const name = (certificate.toLegacyObject().subject as { readonly CN?: unknown } | undefined)?.CN
   return typeof name === 'string' ? name : ''

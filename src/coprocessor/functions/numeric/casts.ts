@@ -18,7 +18,7 @@ function isNegativeText(input: Bytes): boolean {
   return text.length > 1 && text[0] === '-'
 }
 
-/** An integer as the result type reads its 64 bits. */
+/** Reinterprets a negative integer as unsigned if the result type is unsigned. In a UNION it becomes 0 instead. */
 const reinterpreted = (call: Call, value: Int): Int =>
   value >= 0 || !isUnsigned(call.type) ? value : call.inUnion ? 0 : wrapInt(value, true)
 

@@ -11,7 +11,7 @@ import type { Bytes, Int } from '../../types/values.js'
 /** A UUID counts units of 100 ns from 1582-10-15. */
 const ticksBefore1970 = 0x01b21dd213814000n
 
-/** Version 1, with a random clock sequence and node for each use in a plan. */
+/** Generates version 1 UUIDs, with a random clock sequence and node for each use in a plan. */
 function uuids(host: Host): () => Bytes {
   const random = Buffer.from(host.randomBytes(8))
   random[0] = random[0]! & 0x3f | 0x80

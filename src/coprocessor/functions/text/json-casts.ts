@@ -40,7 +40,7 @@ function stringToJson({ context, type, args }: Call): (text: Bytes) => Json | nu
   }
 }
 
-/** The value of anything but a string. A type that has none is reported and counts as zero. */
+/** Converts a non-string JSON value to a number. Anything but a number or a boolean is reported as truncated, and gives 0. */
 function numberOf(context: Context, json: Json, typeName: string): Int {
   if (json.type === JsonType.int || json.type === JsonType.unsigned || json.type === JsonType.double) return json.number
   if (json.type === JsonType.literal && json.literal !== null) return Number(json.literal)

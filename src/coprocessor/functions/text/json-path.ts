@@ -136,7 +136,7 @@ function follow(json: Json, leg: Leg, found: Map<number, Json>): void {
       if (json.isContainer) for (const child of json.children()) follow(child, leg, found)
       return
     default: {
-      // Any other value acts as an array of itself.
+      // A value that is not an array is treated as a one-element array.
       if (!json.isArray) return add(leg.first === 0 && leg.last >= -1 ? json : undefined)
       const [first, last] = [fromStart(leg.first, json), Math.min(fromStart(leg.last, json), json.count - 1)]
       for (let index = first; first >= 0 && index <= last; index++) add(json.child(index))

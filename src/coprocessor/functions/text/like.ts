@@ -10,7 +10,7 @@ import type { Bytes } from '../../types/values.js'
 const anyOne = -1
 const anyRun = -2
 
-/** What a character is, and when two different ones match. */
+/** How LIKE reads text: as bytes or as characters, and with the collation key by which different characters match, if any. */
 interface Alphabet {
   readonly isBytes: boolean
   readonly keyOf: ((point: number) => Bytes) | undefined

@@ -12,9 +12,9 @@ import { arrayOf, decodeUtf8, wrapInt } from '../../types/values.js'
 import type { Bytes, Int, Values } from '../../types/values.js'
 import { Pieces } from './result-size.js'
 
-/** Compiling cannot be cancelled. */
+/** The size limit of a regular expression, because compiling one cannot be cancelled. */
 export const patternBytesMax = 65_536
-/** Bytes of text times instructions of the pattern. */
+/** The work between two cancellation checks of a search, in bytes of text times instructions of the pattern. */
 const stepsPerCheckpoint = 1 << 20
 const instructionBytes = 100
 
@@ -70,7 +70,7 @@ function searchOf(regex: RE2JS, host: Host): Search {
   }
 }
 
-/** Without the new collation framework, only the argument carries the collation, whose name still decides. */
+/** Whether the call's collation ignores case. Without TiDB's new collation framework, the first argument's collation id decides. */
 function ignoresCase({ type, args }: Call): boolean {
   const id = type.collation < 0 ? type.collation : args[0]!.type.collation
   return id < 0 ? collationOf(id).characterKey !== undefined : [28, 33, 45, 192, 224, 255].includes(id)

@@ -25,7 +25,7 @@ type AmountKind = typeof amountKinds[keyof typeof amountKinds]
 const overflow = (typeName: string): Warning => ({ code: 1441, message: `Datetime function: ${typeName} field overflow` })
 const daysMax = 10_000 * 365
 
-/** A day that the target month lacks becomes its last. */
+/** Adds an interval to a time, or subtracts it. A day beyond the end of the target month becomes that month's last day. */
 function shifted(time: Time, { months, days, micros }: Interval, sign: number, type: number, fsp: number): Time {
   if (months !== 0) {
     const total = time.year * 12 + time.month - 1 + sign * months
@@ -62,7 +62,7 @@ function unitNamed(name: Bytes): Unit {
   return unit
 }
 
-/** The interval is null if its amount is. The date is still read then, for its warnings. */
+/** Adds an interval to a date. `interval` is null for a NULL amount; the date is still parsed then, for its warnings. */
 type Add<From extends Kind, To extends Kind> = (date: Values[From], interval: Interval | null, unit: Unit) => Values[To] | null
 
 function signatureOf<From extends Kind, To extends Kind>(
@@ -106,7 +106,7 @@ function dateOfDecimal(value: Decimal, rules: DateRules): Time | Warning {
   return withMicros(timeFromInteger(toInt(whole), rules), Number(value.round(6, 'down').unscaled % 1_000_000n))
 }
 
-/** A date that is a string or a number gives a string. */
+/** Builds the DATE_ADD or DATE_SUB variant for a date that is given as a string or a number. Its result is a string. */
 function asText<From extends Kind>(
   from: From, by: AmountKind, sign: number, read: (value: Values[From], rules: DateRules, unit: Unit) => Time | Warning,
 ): Signature {

@@ -26,7 +26,7 @@ function wholeMonths(earlier: Time, later: Time): number {
   return 12 * (later.year - earlier.year) + later.month - earlier.month - (rest < 0 ? 1 : 0)
 }
 
-/** Whole units, rounded toward zero. */
+/** The number of whole units between two times, rounded toward zero. */
 function unitsBetween(unit: string, start: Time, end: Time): Int {
   const seconds = (dayNumber(end) - dayNumber(start)) * secondsPerDay + end.secondOfDay - start.secondOfDay
   const micros = BigInt(seconds) * 1_000_000n + BigInt(end.micro - start.micro)

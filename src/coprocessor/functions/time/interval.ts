@@ -10,7 +10,7 @@ import { exceedsInt64 } from '../../types/time-parse.js'
 import { int64Max, int64Min } from '../../types/values.js'
 import type { Bytes, Int } from '../../types/values.js'
 
-/** What one of a field adds. */
+/** The length of one unit of an interval field, such as one year or one hour. */
 interface Step { readonly months: bigint; readonly micros: bigint }
 
 export interface Unit {
@@ -89,7 +89,7 @@ function amountOf(value: Int | Bytes | Decimal, { kind, type }: { kind: Kind; ty
 
 const clipped = (digits: string): bigint => exceedsInt64(digits) ? int64Max : BigInt(digits)
 
-/** A fraction counts for seconds. For other units it is rounded, with a warning. */
+/** Parses the amount of a single-unit interval. SECOND keeps a fraction; other units round it, with a warning. */
 function readSimple(text: string, unit: Unit): Reading {
   const [, sign = '', digits = '', fraction = ''] = /^([+-]?)(\d*)\.?(\d{0,6})/.exec(text)!
   const micros = BigInt(fraction.padEnd(6, '0'))
@@ -102,7 +102,7 @@ function readSimple(text: string, unit: Unit): Reading {
   return { counts: [signed(clipped(digits) + (micros >= 500_000n ? 1n : 0n))], steps: unit.steps, problem: problem ?? rounding }
 }
 
-/** Runs of digits fill the smallest fields. One sign in front applies to all of them. */
+/** Parses a compound interval such as DAY_SECOND. If numbers are missing, the largest fields are omitted. A leading sign applies to all. */
 function readCompound(text: string, unit: Unit): Reading {
   const runs: string[] = []
   for (const [digits] of text.matchAll(/\d+/g)) {

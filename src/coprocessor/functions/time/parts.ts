@@ -11,7 +11,7 @@ import { tolerant } from './tolerant.js'
 
 const rejectDate = (context: Context, time: Time): null => reject(context, wrongValue('datetime', time.toString()))
 
-/** A function that needs both a month and a day. */
+/** Builds a date function that rejects dates with a zero month or day. */
 const ofWholeDate = (compute: (time: Time) => number): Signature =>
   strict(['time'], 'int', ({ context }) => time => time.hasZeroInDate ? rejectDate(context, time) : compute(time))
 

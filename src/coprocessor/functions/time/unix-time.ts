@@ -11,7 +11,7 @@ import { tolerant } from './tolerant.js'
 
 /** 3001-01-18 23:59:59 UTC, the end of MySQL's range. */
 const instantMax = 32_536_771_199
-/** A skipped time stands for the change of the clocks, if that is at most this far away. */
+/** A local time that a clock change skipped maps to the instant of that change, if it is at most this far away. */
 const gapSecondsMax = 4 * 3600
 
 const digitsOf = ({ type: { decimals } }: Call): number => decimals < 0 || decimals > 6 ? 6 : decimals
