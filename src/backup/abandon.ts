@@ -1,4 +1,4 @@
-/** Ends an unfinished restore without finishing it. */
+/** Gives up an unfinished restore, and either deletes or keeps the rows that it has written. */
 import { destroyRange } from '../client/destroy-range.js'
 import { RawClient } from '../client/raw-client.js'
 import type { Ts } from '../common/ids.js'
@@ -34,7 +34,7 @@ async function unfinished(state: RestoreState): Promise<RestoreRecord> {
   return record
 }
 
-/** Removes the cluster's mark, and leaves the rows. @throws BackupError, KarstError, PdUnavailableError, PdRefusedError */
+/** Removes the unfinished-restore record, and keeps the rows. @throws BackupError, KarstError, PdUnavailableError, PdRefusedError */
 export async function forgetRestore(link: ClusterLink): Promise<Abandoned> {
   const state = new RestoreState(link)
   const { name } = await state.claim(await unfinished(state))
@@ -42,7 +42,7 @@ export async function forgetRestore(link: ClusterLink): Promise<Abandoned> {
   return { name, emptied: [] }
 }
 
-/** Deletes the restored rows, and then the cluster's mark. @throws BackupError, KarstError, PdUnavailableError, PdRefusedError */
+/** Deletes the restored rows, and then the restore record. @throws BackupError, KarstError, PdUnavailableError, PdRefusedError */
 export async function abandonRestore(link: ClusterLink, storage: BackupStorage, options: AbandonOptions): Promise<Abandoned> {
   const state = new RestoreState(link)
   const record = await unfinished(state)
@@ -91,6 +91,6 @@ async function deleteSpace(link: ClusterLink, { kind, prefix }: Space): Promise<
   const keyspace = keyspaceOf(prefix) ?? sharedKeyspace
   const raw = new RawClient(router, keyspace, timeoutMs)
   if (keyspace !== keyspaceMax) return await raw.deleteRange({ prefix: '' }, { retryUndetermined: true })
-  // The cluster's own records lie among these keys, and `rawPages` leaves them out.
+  // Delete key by key, because this keyspace also holds the cluster's own records, which `rawPages` leaves out.
   for await (const { rows } of link.rawPages(prefixRange(prefix))) await raw.batchDelete(rows.map(({ key }) => userKeyOf(key)))
 }

@@ -25,7 +25,7 @@ export interface Summary {
   readonly storedBytes?: number
 }
 
-/** The time of its timestamp in UTC, so that names sort by age: `20260131-235959-123`. */
+/** A backup's name: its timestamp as UTC time, so that names sort by age: `20260131-235959-123`. */
 export const nameOf = (ts: Ts): string => new Date(physicalOf(ts)).toISOString().replace(/[-:Z]/g, '').replace(/[T.]/g, '-')
 
 /** The backup folders of a location, newest first. */

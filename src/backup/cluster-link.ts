@@ -220,7 +220,7 @@ export class ClusterLink {
     }
   }
 
-  /** The etcd keys that a backup keeps, from those above `after` on. No page is empty. */
+  /** Pages through the etcd keys that belong in a backup, starting above `after`. No page is empty. */
   async* etcdPages(after: Uint8Array = emptyBytes): AsyncGenerator<readonly Row[], void> {
     for (let rows; (rows = (await this.callPd('PdExport', { after })).rows.unpack()).length > 0; after = rows.at(-1)!.key) yield rows
   }

@@ -144,7 +144,7 @@ class Comparer {
   readonly #settings: Settings
   readonly #incomplete = new Set<DataFile>()
   #digest = emptyDigest()
-  /** The rows that are not of the first step, and that no file of a later step has accounted for. */
+  /** The number of target rows that have an incremental backup's commit timestamp, and have not been found in its files yet. */
   #unaccounted = 0
   #foreign: string | undefined
   #lacking: string | undefined

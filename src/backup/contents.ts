@@ -28,7 +28,7 @@ export interface Space {
   readonly files: readonly DataFile[]
 }
 
-/** The spaces in which any of the sets has a key, with their files of the first set. They do not overlap. */
+/** The disjoint key spaces that any of the file sets has keys in. Each lists only its files from the first set. */
 function spacesOf(kind: RowKind, sets: readonly FileSet[]): Space[] {
   const first = new Set(sets[0]!.files)
   const spaces: (Space & { files: DataFile[] })[] = []

@@ -67,7 +67,7 @@ export async function createBackup(link: ClusterLink, storage: BackupStorage, op
     }
     const [problem] = await folder.checkSizes(manifest.files)
     if (problem !== undefined) throw problem
-    // Either may have changed meanwhile, and then the files must not be used.
+    // Check again: if a restore has begun or another cluster has taken the location meanwhile, the files must not be used.
     await checkNotRestoring(link).then(() => checkOwner(storage, clusterId)).catch((error: unknown) => {
       const isFinal = error instanceof BackupError && ['RestoreUnfinished', 'LocationMismatch'].includes(error.code)
       if (isFinal) return barrier.dropAndThrow(error)

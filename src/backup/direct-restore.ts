@@ -17,7 +17,7 @@ import type { StoreAccess } from './store-access.js'
 export interface DirectRestore { readonly link: ClusterLink; readonly access: StoreAccess; readonly folder: BackupFolder }
 
 const retryMs = 200
-/** The least time for which followers are awaited after the leader. One that is still not ready fetches the leader's file. */
+/** The least time to wait for the followers' downloads after the leader's. A follower that is still not ready fetches the leader's file. */
 const followersMsMin = 2_000
 
 /** @returns false if the command has to send the file's rows itself. Ingesting some of them again does no harm. @throws KarstError */

@@ -58,7 +58,7 @@ export interface Plan extends Header {
   readonly ranges: readonly { readonly kind: RowKind; readonly start: string; readonly end: string }[]
 }
 
-/** Written when a range of the plan is finished. The digests cover its transactional keys at `ts` and at the base's timestamp. */
+/** The record of one finished range of a backup. The digests cover its transactional keys at `ts` and at the base's timestamp. */
 export interface Part { readonly files: readonly DataFile[]; readonly digest: KeyDigest; readonly baseDigest: KeyDigest }
 
 /** The manifest of a backup, which is written last. A backup without it is incomplete. */

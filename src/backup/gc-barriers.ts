@@ -57,7 +57,7 @@ export class GcBarriers {
     return true
   }
 
-  /** Moves the location's hold to a backup that is complete. */
+  /** Moves the GC barrier that keeps versions for the next incremental backup to the timestamp of a completed backup. */
   async hold(ts: Ts, ttlMs: number): Promise<void> {
     const reason = `next incremental backup to ${this.#location}`
     const { barriers } = await this.#pd.setGcBarrier({ owner: `${this.#owner}-hold`, ts, ttlMs, reason })

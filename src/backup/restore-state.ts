@@ -64,7 +64,10 @@ export class RestoreState {
     return record
   }
 
-  /** Fails if another command has claimed the restore. If that one has also ended, this one may have written since, so the mark returns. */
+  /**
+   * Fails if another command has claimed the restore. If that command has already removed the restore record, the record is put back,
+   * because this command may have written rows since.
+   */
   async confirm(): Promise<void> {
     const found = await this.#link.metadata.get(rawKey)
     if (isSame(found, this.#stored)) return
@@ -72,7 +75,7 @@ export class RestoreState {
     throw displaced()
   }
 
-  /** Removes the mark of this command. */
+  /** Removes this command's restore record and the checkpoints. */
   async clear(): Promise<void> {
     await this.confirm()
     // Delete the checkpoint keys, which start with a digit.

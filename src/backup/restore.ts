@@ -82,7 +82,7 @@ export async function restoreBackup(link: ClusterLink, storage: BackupStorage, o
   }
 }
 
-/** Whether the newest finished backup is the one that the user means. @returns warnings */
+/** Checks that the newest finished backup is a safe default when the user has named none. @returns warnings */
 async function checkDefaultChoice(storage: BackupStorage, { folder }: Backup): Promise<string[]> {
   await checkOneCluster(storage)
   const [newest] = await backupFolders(storage)
@@ -228,7 +228,7 @@ class Restore {
   }
 }
 
-/** Orders files as `lanes` ascending runs that advance together. They are in different regions, because each ingests one file at a time. */
+/** Interleaves files as `lanes` ascending runs, so that parallel tasks use different regions: a region ingests one file at a time. */
 function interleaved(files: readonly DataFile[], lanes: number): DataFile[] {
   const laneLength = Math.ceil(files.length / lanes)
   return [...files.entries()].sort(([left], [right]) => left % laneLength - right % laneLength).map(([, file]) => file)

@@ -17,7 +17,7 @@ export const reasonOf = (error: ServerError): string =>
 export class StoreAccess {
   /** The number of stores that have passed the check. 0: the stores cannot use the location. */
   stores = 0
-  /** Why rows first had to pass through the command. undefined: none had to. */
+  /** The first reason why the command had to transfer rows itself instead of the stores; undefined if it never had to. */
   obstacle: string | undefined
   readonly #link: ClusterLink
   readonly #use: Use

@@ -2,7 +2,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 
 export interface WorkOptions {
   readonly concurrency: number
-  /** If set, up to this many tasks for each store run while stores do the work. `concurrency` then limits only the command's own. */
+  /** The limit on concurrent tasks per store, when stores do the work. If set, `concurrency` limits only the command's own tasks. */
   readonly tasksPerStore?: number | undefined
   /** The rate limit in bytes of uncompressed rows, over all tasks. 0: no limit. */
   readonly bytesPerSecond: number
@@ -15,7 +15,7 @@ export interface WorkOptions {
 
 export interface Progress { readonly done: number; readonly total: number; readonly bytes: number }
 
-/** The items of one store. The next one is last. */
+/** One store's waiting work items, with the next one last, and its number of running tasks. */
 interface Queue { readonly waiting: number[]; running: number }
 
 function queuesOf(stores: readonly number[]): Queue[] {
@@ -103,7 +103,7 @@ export class Tasks {
     this.#progress.bytes += bytes
     onProgress?.(this.#progress)
     if (bytesPerSecond > 0) {
-      // A short pause is made up for, so that timer delays do not lower the rate.
+      // Catch up on at most 100 ms of unused time, so that timer delays do not lower the rate.
       const untilMs = this.#nextMs = Math.max(this.#nextMs, performance.now() - 100) + bytes / bytesPerSecond * 1_000
       while (untilMs > performance.now() && signal?.aborted !== true) await sleep(Math.min(200, untilMs - performance.now()))
     }

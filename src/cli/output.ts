@@ -18,7 +18,7 @@ export const usageError = (message: string): CommandError => new CommandError('U
 
 /** A name or message from the cluster, as part of a line. A terminal gets its control characters as `\x1b`. */
 export const safe = (text: string): string => process.stdout.isTTY ? printable(text) : text
-/** Lines and tabs are the command's own layout. No other control character reaches a terminal. */
+/** Escapes control characters for a terminal, except newlines and tabs, which are the command's own layout. */
 const safeLines = (text: string, { isTTY }: NodeJS.WriteStream): string => isTTY ? text.replace(/[^\n\t]+/g, printable) : text
 
 export const printLine = (text: string): void => { process.stdout.write(`${safeLines(text, process.stdout)}\n`) }

@@ -14,7 +14,7 @@ export function hasTimeout(command: Command): boolean {
 
 export function startTimeLimit(timeoutMs: number): void { limit = { timeoutMs, endMs: performance.now() + timeoutMs } }
 
-/** Infinity without a limit. */
+/** The time until the command's deadline; Infinity if it has none. */
 export const timeLeftMs = (): number => limit === undefined ? Infinity : Math.max(0, Math.floor(limit.endMs - performance.now()))
 
 /** @param reason  what the command was waiting for */

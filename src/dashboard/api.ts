@@ -41,7 +41,7 @@ export interface TxnAge { readonly txn: string; readonly ageMs: number }
 export interface LockWaitRow {
   readonly storeId: number
   readonly key: KeyLabel
-  /** Null if the holder is unknown or has just released the lock. */
+  /** The transaction that holds the lock; null if it is unknown or has just released the lock. */
   readonly holder: TxnAge | null
   readonly waiting: number
   readonly waitedMs: number
@@ -59,7 +59,7 @@ export interface SlowRow {
 }
 
 /**
- * Requests per second, and server-side latency quantiles in ms. The first line includes failed requests; the names with `Ok` do not.
+ * The chart series: requests per second, and server-side latency quantiles in ms. Those without `Ok` in the name include failed requests.
  * `coprocessorThreads` is worker time per second, and `coprocessorRows` the rows scanned per second.
  */
 export const seriesNames = [
@@ -78,7 +78,7 @@ export interface ZoneLinkRow {
   readonly to: string
   readonly isConnected: boolean
   readonly rttMs: number | null
-  /** Between stores, after compression. */
+  /** The traffic between the two zones' stores, after compression. */
   readonly bytesPerSecond: number | null
   readonly savedBytesPerSecond: number | null
 }
@@ -114,9 +114,9 @@ export interface Overview {
   readonly underReplicatedRegions: number
   readonly members: readonly MemberRow[]
   readonly stores: readonly StoreRow[]
-  /** Absent if no store belongs to a `karst node`, or the PD leader runs an older release. */
+  /** The status of each node. Absent if no store belongs to a `karst node`, or the PD leader runs an older release. */
   readonly nodes?: readonly NodeStatus[]
-  /** Absent if the PD leader runs an older release. */
+  /** Round-trip times and traffic between zones. Absent if the PD leader runs an older release. */
   readonly zoneLinks?: readonly ZoneLinkRow[]
   readonly latest: Reading
   readonly hottest: readonly (HotRegion & RangeLabel)[]
@@ -163,9 +163,9 @@ export interface Disk { readonly capacityBytes: number; readonly availableBytes:
 /** Rates are per second, measured over the last second. Latencies are in ms, of successful requests. */
 export interface NodeStats {
   readonly uptimeMs: number
-  /** Null for a node in memory. */
+  /** The node's disk space; null for an in-memory node. */
   readonly disk: Disk | null
-  /** Null for a store of release 290b2f5. */
+  /** The CPU and memory use of the process; null for a store of release 290b2f5. */
   readonly process: Readonly<Record<'coresBusy' | 'cores' | 'residentBytes' | 'memoryBytes', number>> | null
   readonly coprocessor: Readonly<Record<Extract<SeriesName, `coprocessor${string}`> | 'tasks', number>> | null
   readonly requests: readonly RequestRow[]
@@ -184,7 +184,7 @@ export interface NodeView {
   readonly address: string
   readonly version: string
   readonly labels: Readonly<Record<string, string>>
-  /** Null if the node does not respond. */
+  /** The node's statistics; null if it does not respond. */
   readonly figures: NodeStats | null
 }
 

@@ -20,7 +20,7 @@ export function borderLabel(border: string): KeyLabel {
   return labelOf(keyBytes(border.substring(0, labelBytesMax)), border.length > labelBytesMax, escaped)
 }
 
-/** The same label with another spelling of binary keys. */
+/** Rebuilds the label of a binary key, formatting its bytes with `spell`. */
 export function respelled(label: KeyLabel, spell: Spell): KeyLabel {
   const bytes = fromHex(label.hex)
   if (!bytes?.length || !label.text.includes('\\')) return label

@@ -43,7 +43,7 @@ export class StoreProbe {
   /** When the store was last polled, on the timestamp clock. It orders the polling rotation. */
   askedAtMs = -Infinity
   answers = true
-  /** The rates between its last two responses. Undefined if unknown, or if the store was idle. */
+  /** The store's request rates between its last two responses. Undefined if unknown, or if the store was idle. */
   rates: Rates | undefined
 
   constructor(clock: Clock, readonly store: Pick<StoreMeta, 'storeId' | 'address'>, open: (address: string) => StoreChannel) {

@@ -41,7 +41,7 @@ export interface GcBarrierRequest {
   readonly reason: string
 }
 
-/** What a client knows about its way to PD. */
+/** What a client knows about its network path to the PD leader. */
 export interface PdPath {
   /** The round-trip time to the leader; undefined until it has been measured. */
   readonly roundTripMs: number | undefined
@@ -56,7 +56,7 @@ export interface PdPath {
  * back-off until the deadline. Methods reject with PdUnavailableError, or with PdRefusedError if PD rejects the request.
  */
 export interface PdClient {
-  /** 0n until PD first responds. */
+  /** The cluster id; 0n until PD first responds. */
   readonly clusterId: bigint
   readonly path?: PdPath
   getMembers(): Promise<readonly Member[]>

@@ -17,7 +17,7 @@ type OfLeader<N extends RpcName> = (leadership: Leadership, ...rest: Parameters<
 
 /** Timestamps cannot move back, so a backup from a cluster with a wrong clock must not move them far. */
 const advanceMsMax = 24 * 3_600_000
-/** TiDB rebuilds these when it starts: its servers, owners, schema version and GC safe point. */
+/** The etcd prefixes that backups skip, because TiDB rebuilds them at startup: its servers, owners, schema version and GC safe point. */
 const runtimePrefixes = /^\/(tidb|topology)\//
 /** A page ends with the key that takes it past this size. A restore writes a page's keys one by one, within one request's timeout. */
 const page = { bytes: 4 << 20, keys: 512 } as const

@@ -20,7 +20,10 @@ export interface PdConfig extends TsoConfig, LivenessConfig, ReplicaConfig, Oper
   readonly heartbeatTicks: number
   /** `election-interval`, in ticks; a follower waits [n, 2n). */
   readonly electionTicks: number
-  /** The length of the vote guard. (leaseTicks - 1) · tickMs must exceed leaseMs by the drift between two clocks. */
+  /**
+   * The vote guard: for how many ticks after hearing a leader a member refuses votes.
+   * (leaseTicks - 1) · tickMs must exceed leaseMs by the drift between two clocks.
+   */
   readonly leaseTicks: number
   /** `lease`: how long a leader may serve requests on its own, counted from when it sent the round that a quorum confirmed. */
   readonly leaseMs: number

@@ -46,6 +46,6 @@ export class FeatureSurvey {
     return common
   }
 
-  /** The proposal's outcome is unknown, so `next` will return these features again. */
+  /** Records that a proposal to enable features has an unknown outcome, so that `next` returns them again. */
   failed(features: bigint): void { this.#asked &= ~features }
 }

@@ -35,7 +35,7 @@ const unlimitedMs = 100 * 365 * 24 * 3_600_000
 const isUnlimited = (ttlMs: number): boolean => ttlMs > unlimitedMs / 2
 /** An unlimited barrier that has not moved for this long is reported as a problem. */
 const unmovedMsMax = 24 * 3_600_000
-/** A smaller lead of the TSO clock is normal after a restart, and is not reported. */
+/** The least forward jump of the TSO clock that is reported as delaying GC. A smaller one is normal after a restart. */
 const jumpMsMin = 60_000
 /** The name of the requested age among PD's run-time settings, which earlier releases replicate and ignore. */
 const requestedAge = 'gcRequestedAgeMs'
@@ -158,7 +158,7 @@ export class GcKeeper {
     else this.#propose(tsZero, setRequestedAge(0), done)
   }
 
-  /** The caller has resolved the locks up to `safePoint` in all keyspaces. */
+  /** Proposes a higher GC safe point. The caller has resolved the locks up to `safePoint` in all keyspaces. */
   raise(safePoint: Ts, isForeign: boolean, done: Done): void {
     const pauseMs = isForeign ? Math.max(this.#foreignMsAfter(safePoint), ...[...this.#proposed].map(({ leftMs }) => leftMs)) : 0
     this.#propose(safePoint, { kind: 'gcSafePoint', nowMs: this.#nowMs, safePoint, foreignMs: pauseMs }, done)

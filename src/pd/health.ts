@@ -33,7 +33,7 @@ export interface HealthPort {
 const regionsPerStep = 4_096
 /** A region counts as leaderless after this many heartbeat intervals without a report from its leader. */
 const heartbeatsMissedMax = 3
-/** For a store that does not report its interval. */
+/** The region heartbeat interval that is assumed for a store that does not report its own. */
 const regionHeartbeatMsDefault = 10_000
 /** A larger clock offset is reported as a problem. Wall clocks decide TTLs, which are in seconds. */
 const clockAheadMsMax = 2_000
@@ -61,7 +61,7 @@ export class Health {
       this.#port.nowMs())
   }
 
-  /** Undefined if no leader is known, its store is a tombstone or disconnected, or its last report is too old. */
+  /** The region's leader; undefined if none is known, its store is a tombstone or disconnected, or its last report is too old. */
   leaderOf(region: RegionRecord): PeerRef | undefined {
     const leader = region.leader
     if (leader === undefined || !this.#isThere(leader.storeId)) return undefined

@@ -41,7 +41,7 @@ import { SilentRegions } from './regions/silent-regions.js'
 import { TsoQueue } from './tso-queue.js'
 import { WaitQueue } from './wait-queue.js'
 
-/** Undefined if the outcome is unknown, e.g. because leadership changed. */
+/** The result of a proposed command; undefined if the outcome is unknown, e.g. because leadership changed. */
 export type Proposed = CommandResult | undefined
 
 export interface LeadershipPort {
@@ -56,7 +56,7 @@ export interface LeadershipPort {
   /** The features of this build, and those that the members have reported (undefined if a member has not). */
   readonly ownFeatures: bigint
   readonly memberFeatures: () => readonly (bigint | undefined)[]
-  /** `done` runs once, in a later turn. */
+  /** Proposes a command to PD's Raft group. `done` runs once, in a later event-loop iteration. */
   readonly propose: (command: PdCommand, done: (result: Proposed) => void) => void
 }
 
@@ -252,7 +252,7 @@ export class Leadership {
     else this.#port.env.log('info', 'pd.tso.clock-believed-again')
   }
 
-  /** The queue is in deadline order. */
+  /** Fails the waiting requests whose deadline has passed. The queue is in deadline order. */
   #expire<T>(queue: WaitQueue<Waiting<T>>, nowMs: number): void {
     for (let next = queue.peek(); next !== undefined && next.deadlineMs <= nowMs; next = queue.peek()) {
       queue.shift()

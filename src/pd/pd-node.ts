@@ -144,11 +144,11 @@ export class PdNode implements MemberNode {
   get group(): MemberNode['group'] { return this.#group }
   get env(): Env { return this.#env }
   get state(): ClusterState { return this.#state }
-  /** 0n until the first leader has generated it. */
+  /** The cluster id; 0n until the first leader has generated it. */
   get clusterId(): bigint { return this.#state.clusterId }
   /**
-   * Defined while this member leads, has applied every acknowledged write and holds the lease. A partitioned leader must not
-   * serve, although it keeps its role until it steps down.
+   * The leader's state, available only while this member leads, has applied every acknowledged write and holds the lease.
+   * A partitioned leader must not serve, although it keeps its role until it steps down.
    */
   get leadership(): Leadership | undefined { return this.hasLease ? this.#leadership : undefined }
   get isLeader(): boolean { return this.leadership !== undefined }
@@ -250,7 +250,7 @@ export class PdNode implements MemberNode {
     return this.#state.awaitedMembers.get(id) === 0 ? 'awaited' : 'learner'
   }
 
-  /** Undefined unless another member is known to lead. */
+  /** A channel to PD's leader; undefined unless another member is known to lead. */
   channelToLeader(): RpcChannel | undefined {
     return this.#isStopped || this.#group.isLeader ? undefined : this.#greetings.channelTo(this.#group.leaderId)
   }

@@ -23,7 +23,7 @@ const empty = {}
 /** What this member's data directory records about the founding of the group. */
 export interface PdOrigin {
   readonly name: string
-  /** 0 in a directory created before tokens existed. */
+  /** The token that identifies this data directory; 0 if it was created before tokens existed. */
   readonly token: number
   /** The founders' tokens, by member name. */
   readonly tokens: ReadonlyMap<string, number>
@@ -31,7 +31,7 @@ export interface PdOrigin {
 
 const invalid = (reason: string): RequestError => ({ kind: 'InvalidArgument', reason })
 
-/** A value from a newer version is refused, not guessed at. */
+/** The error for a store state from a newer version, which PD refuses instead of guessing its meaning. */
 const unknownState: RequestError = { kind: 'Unimplemented', what: 'this store state' }
 const unknownOperator: RequestError = { kind: 'Unimplemented', what: 'this kind of operator' }
 
@@ -92,7 +92,7 @@ export class PdServer {
     return handler
   }
 
-  /** For requests that hand out ids, timestamps or operators, which a PD restored from an old copy must not do. */
+  /** Wraps a handler that hands out ids, timestamps or operators. It runs only once the stores have confirmed that PD is no old copy. */
   #asVerifiedLeader<N extends RpcName>(handle: LeaderHandler<N>): RpcHandler<N> {
     return this.#asLeader<N>((leadership, request, respond, context) => {
       const { guard } = leadership

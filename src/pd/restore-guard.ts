@@ -45,7 +45,7 @@ export class RestoreGuard {
   get isOpen(): boolean { return this.#isOpen }
   isConfirmedBy(store: StoreId): boolean { return this.#confirmed.has(store) }
 
-  /** The store's position is part of this PD's history. */
+  /** Records that a store has confirmed PD's state: the position that it last saw is part of this PD's history. */
   confirm(store: StoreId): void {
     this.#confirmed.add(store)
     if (!this.#registeredStores().includes(store)) return

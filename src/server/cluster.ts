@@ -52,7 +52,7 @@ export interface ClusterOptions {
 }
 
 export interface ClusterStore {
-  /** 0 until the store has joined the cluster. */
+  /** The store's id; 0 until it has joined the cluster. */
   readonly storeId: number
   readonly address: string
   readonly statusAddress: string
@@ -166,7 +166,7 @@ class LocalCluster implements Cluster {
     await Promise.race([run(), late]).finally(() => { clearTimeout(timer) })
   }
 
-  /** A start that has timed out must open nothing more. */
+  /** Throws if the cluster is closing, so that a start that has timed out opens nothing more. */
   #checkOpen(): void { if (this.#closing !== undefined) throw new StartupError('stopped', 'the cluster was closed while it started') }
 
   async #startStores(stores: number): Promise<void> {

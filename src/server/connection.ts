@@ -45,7 +45,7 @@ export interface ConnectionOptions {
 export interface Connection {
   readonly client: KarstClient
   readonly pd: PdClient
-  /** One channel per address, closed with the connection. */
+  /** Returns the channel to an address. There is one per address, and it is closed with the connection. */
   channel(address: string): RpcChannel
   /** Closes the connection. Idempotent. */
   close(): void

@@ -7,7 +7,7 @@ export interface HistoryLine {
   readonly f: string
   readonly key?: string
   readonly value?: unknown
-  /** Set for a committed transaction. */
+  /** The commit timestamp, if the line is that of a committed transaction. */
   readonly commit_ts?: string
   readonly time_ns: string
 }

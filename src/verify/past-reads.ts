@@ -68,7 +68,7 @@ export class PastReads {
     this.#longestMs = Math.max(this.#longestMs, performance.now() - startMs)
   }
 
-  /** Call it once all changes are known. @returns the violations */
+  /** Stops the stale reads and checks their results. Call it once all changes are known. @returns the violations */
   async finish(): Promise<readonly string[]> {
     this.#isOver = true
     await this.#work

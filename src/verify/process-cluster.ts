@@ -29,7 +29,7 @@ export interface ZonePlan {
 }
 
 export interface ProcessClusterOptions {
-  /** Data and logs. */
+  /** The folder for the nodes' data and logs. */
   readonly folder: string
   readonly stores: number
   /** The number of PD members. Default 1. */
@@ -43,7 +43,7 @@ export interface ProcessClusterOptions {
   /** Extra flags for every store, and for PD. */
   readonly flags?: readonly string[]
   readonly pdFlags?: readonly string[]
-  /** For every process. `launch` can add more for one. */
+  /** Environment variables for every process. `launch` can add more for one. */
   readonly environment?: Readonly<Record<string, string>>
   /** The `bin/karst.mjs` of another checkout, to run instead of this one. */
   readonly program?: string | undefined

@@ -14,7 +14,7 @@ export interface Conclusion {
 export const exitCodeOf: Readonly<Record<Verdict, number>> = { passed: 0, failed: 1, void: 3 }
 
 export interface Evidence {
-  /** Anything here fails the run. */
+  /** The violations that the checkers found. Any one fails the run. */
   readonly violations: readonly string[]
   /** The checker gave up on some key. */
   readonly undecided: readonly string[]
@@ -24,7 +24,7 @@ export interface Evidence {
   readonly faults: readonly (FaultReport | TsoFault)[]
 }
 
-/** Pure. A violation fails even a run that would otherwise be void. */
+/** Derives a run's verdict, without side effects. A violation fails even a run that would otherwise be inconclusive. */
 export function assess(evidence: Evidence): Conclusion {
   const { violations, undecided, operations, okMin, faultsWanted, faults } = evidence
   if (violations.length > 0) return { verdict: 'failed', reasons: violations }

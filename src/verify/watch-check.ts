@@ -96,7 +96,7 @@ export class WatchCheck {
     return { p50Ms: at(0.5), p99Ms: at(0.99) }
   }
 
-  /** Call it after all writers have stopped. @returns the violations */
+  /** Ends the watch and checks what it delivered. Call it after all writers have stopped. @returns the violations */
   async finish(): Promise<readonly string[]> {
     const { pd } = this.#connection
     const endTs = await pd.tso(1)

@@ -11,7 +11,7 @@ export interface CtlOptions {
   readonly pd: readonly string[]
   readonly timeout: number
   readonly json?: true
-  /** An empty string selects the default path. */
+  /** The path of the cluster secret. An empty string selects the default path. */
   readonly clusterSecretFile?: string
 }
 

@@ -19,7 +19,7 @@ import { printJson, printLine, printTable } from '../output.js'
 
 /** A key that transactions wait for. */
 interface Wait extends LockQueue {
-  /** Undefined if the lock was just released and the first waiter has not acquired it yet. */
+  /** The key's lock; undefined if it was just released and the first waiter has not acquired it yet. */
   readonly holder: LockInfo | undefined
 }
 

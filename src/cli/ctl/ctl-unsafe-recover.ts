@@ -57,7 +57,7 @@ export function addUnsafeRecover(ctl: Command): void {
     })
 }
 
-/** After a forced tombstone. PD cannot repair a region whose majority was on tombstones, and new stores alone do not bring it back. */
+/** Suggests unsafe recovery after a forced tombstone. PD cannot repair a region whose majority was on tombstones, even with new stores. */
 export async function adviseUnsafeRecovery(pd: PdClient): Promise<void> {
   const [stores, routes] = await Promise.all([pd.getStores(), allRegions(pd)])
   const lost = stores.filter(({ state }) => state === 'tombstone').map(store => store.storeId).sort((left, right) => left - right)

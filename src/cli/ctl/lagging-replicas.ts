@@ -46,7 +46,7 @@ async function sampleOf(connection: Connection, stores: readonly StoreMeta[]): P
   return new Map(answers.flat())
 }
 
-/** One problem per store. */
+/** Finds the replicas that are stuck behind their leader, and reports one problem per store. */
 export async function laggingReplicas(connection: Connection, stores: readonly StoreMeta[]):
 Promise<{ readonly kind: string; readonly subject: number; readonly text: string }[]> {
   let lags = lagsOf(await sampleOf(connection, stores))

@@ -13,7 +13,7 @@ function endsAt(pattern: RegExp, text: string, at: number): boolean {
   return (text[at] === ';' || text[at] === '\n') && pattern.test(text)
 }
 
-/** A loop, because a regular expression overflows the stack on a value of megabytes. */
+/** Finds the closing quote. It uses a loop, because a regular expression overflows the stack on a value of megabytes. */
 function closingQuote(text: string, opening: number): number {
   for (let at = opening + 1; at < text.length; at += text[at] === '\\' ? 2 : 1) if (text[at] === '"') return at
   throw usageError(`a quote is not closed: ${text.substring(opening, opening + 80)}. `
@@ -42,7 +42,7 @@ function parse(text: string, end: RegExp): Statement[] {
   return statements.filter(words => words.length > 0)
 }
 
-/** One line of a file or of the prompt. @throws CommandError */
+/** Parses the statements in one line of a file or of the prompt. @throws CommandError */
 export const statementsOfLine = (line: string): Statement[] => parse(line, lineEnd)
 /** Statements on the command line, where every unquoted `;` and newline ends one. @throws CommandError */
 export const statementsOfArgument = (text: string): Statement[] => parse(text, argumentEnd)

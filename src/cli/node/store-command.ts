@@ -48,7 +48,7 @@ export function register(program: Command): void {
     })
 }
 
-/** The node reports why a start failed. */
+/** Runs the store as a child of `karst node`. A startup error is sent to the node, which reports it. */
 async function runInNode(): Promise<number> {
   const link = await (await import('../../server/node/node-link.js')).NodeLink.open()
   try {

@@ -25,7 +25,7 @@ const scenes: readonly Scene[] = [
 
 const tickMs = 100
 const againMs = 1_000
-/** With fewer stores, losing one loses the quorum. */
+/** The demo injects store faults only with at least this many stores. With fewer, losing one loses the quorum. */
 const storesMin = 3
 
 /**

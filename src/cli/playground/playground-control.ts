@@ -37,7 +37,7 @@ export class PlaygroundControl implements Playground {
   readonly #suffered = new Map<number, Fault>()
   readonly #changing = new Set<number>()
   #notes: readonly Note[] = []
-  /** Undefined while the playground is starting or stopping. */
+  /** The running cluster; undefined while the playground is starting or stopping. */
   cluster: ControlledCluster | undefined
   scene = ''
 

@@ -96,7 +96,7 @@ export class Child {
   }
 
   get pid(): number | undefined { return this.#process.pid }
-  /** The errors that it has reported. */
+  /** The errors that the child process has reported. */
   get errors(): readonly string[] { return this.#errors }
 
   stop(): void {

@@ -53,7 +53,7 @@ export class PlaygroundTidb {
     return { address: `127.0.0.1:${tidb.port}`, statusAddress: `127.0.0.1:${tidb.statusPort}`, pid: tidb.pid, mysql: tidb.mysqlCommand }
   }
 
-  /** Call it while the nodes still run: TiDB revokes its leases as it stops. */
+  /** Stops TiDB. Call it while the nodes still run, because TiDB revokes its leases as it stops. */
   async stop(): Promise<void> {
     this.#isStopping = true
     await this.#process?.stop()

@@ -36,7 +36,7 @@ export function Search() {
   )
 }
 
-/** Sets only the initial choice: a `selected` property would undo the viewer's choice at each refresh. */
+/** Preselects an option of a drop-down list. A `selected` property would undo the viewer's choice at each refresh. */
 const selectedIf = (isSelected: boolean) => (option: HTMLOptionElement | null): void => {
   if (option !== null && option.defaultSelected !== isSelected) option.defaultSelected = isSelected
 }

@@ -69,7 +69,7 @@ export class ClusterState {
   /** All ids up to this one have been allocated. */
   #idBound = 0
   #tsoBoundMs = 0
-  /** This value is not encoded in the state. A member that lacks it resumes at the bound, which is equally safe. */
+  /** The start of the TSO window's released part. It is not encoded: a member that lacks it resumes at the bound, which is equally safe. */
   #tsoReleasedMs: number | undefined
   #bootstrap: { readonly storeId: StoreId; readonly region: Region } | undefined
   readonly #stores = new Map<StoreId, StoreMeta>()
@@ -96,7 +96,7 @@ export class ClusterState {
   readonly scheduling = new SchedulingState()
   #placement = PlacementState.empty
   readonly #labels = new StoreLabels()
-  /** Set for good once the cluster has had three nodes. It needs the feature `nodes`, so that all members derive it at the same entry. */
+  /** Whether the cluster has ever had three nodes. It needs the feature `nodes`, so that all members derive it at the same entry. */
   #hadThreeNodes = false
   #nodes: Nodes | undefined
 

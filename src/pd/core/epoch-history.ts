@@ -28,7 +28,7 @@ export class EpochHistory {
   /** False from a cold start of PD until the stores have confirmed its state. */
   get isVerified(): boolean { return this.#isVerified }
 
-  /** Repeating the current token changes only `isVerified`. */
+  /** Starts a new epoch. Repeating the current epoch's token changes only `isVerified`. */
   record(token: number, isVerified: boolean, { idBound, tsoBoundMs }: Bounds): void {
     this.#isVerified = isVerified
     if (token === this.token) return

@@ -12,7 +12,7 @@ export const allKeys = spanOf('', noEnd)
 
 /** A union of key ranges. */
 export class KeyCover {
-  /** Sorted, and neither overlapping nor adjacent. */
+  /** The covered ranges: sorted, and neither overlapping nor adjacent. */
   readonly #ranges: (readonly [start: string, end: string])[] = []
 
   constructor(spans: readonly Span[] = []) { for (const span of spans) this.add(span) }

@@ -12,7 +12,7 @@ function joiningOf(region: RegionRecord, known: PeerId | undefined, staying: num
 interface Joining {
   readonly storeId: StoreId
   readonly peerId: PeerId
-  /** Whether a region heartbeat has shown it. Until then there is only the operator. */
+  /** Whether a region heartbeat has shown the learner. Until then only its operator exists. */
   isSeen: boolean
   /** This PD leader requested the learner, so it is not an old one that has fallen behind. */
   readonly isNew: boolean

@@ -2,7 +2,7 @@ import type { StoreId } from '../../common/ids.js'
 
 /** A store that looks for the leader asks all members at once. If it can reach the leader, it does so within this time of the report. */
 const searchMs = 1_500
-/** Older requests and searches are ignored. */
+/** A store's requests and its searches for the leader are ignored once they are this old. */
 const recentMs = 10_000
 
 /** Detects stores that look for this leader at other members but cannot reach it. It covers one leadership; times are monotonic ms. */

@@ -29,7 +29,7 @@ export interface MergeBounds {
   /** The stores' split size. Infinity if no store has reported one. */
   readonly bytes: number
   readonly keys: number
-  /** undefined if the same rules apply to all keys. */
+  /** The placement rules; undefined if the same rules apply to all keys. */
   readonly rules: PlacementConfig['rules']
 }
 

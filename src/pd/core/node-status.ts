@@ -8,7 +8,7 @@ import { isInMaintenance } from './schedule/stopping.js'
 
 export interface NodeStatus {
   readonly name: string
-  /** Several if a `host` label joins nodes, and none for a plain store. */
+  /** The node ids of this node's stores: several if a `host` label groups nodes into one, and none for a store outside `karst node`. */
   readonly nodeIds: readonly string[]
   readonly state: 'serving' | 'maintenance' | 'removing'
   /** `degraded`: only some of its stores send heartbeats. */
@@ -19,9 +19,9 @@ export interface NodeStatus {
   /** The number of replicas. */
   readonly regions: number
   readonly regionBytes: number
-  /** Per second, to its leaders. */
+  /** Requests per second to the region leaders on this node. */
   readonly requests: number
-  /** A disk that several stores use counts once. */
+  /** The node's disk capacity. A disk that several stores use counts once. */
   readonly capacityBytes: number
   readonly availableBytes: number
 }

@@ -13,7 +13,7 @@ export const safeNodesMin = 3
 
 export interface NodeView {
   readonly name: string
-  /** All but tombstones. */
+  /** The node's stores, except tombstones. */
   readonly stores: readonly StoreMeta[]
   /** Whether PD refuses to add a second voter of a region to this node. The value is the same for all nodes of a cluster. */
   readonly takesOneVoter: boolean
@@ -21,7 +21,7 @@ export interface NodeView {
 
 /** The grouping of one set of stores. Immutable. */
 export class Nodes {
-  /** False in a cluster of plain stores, where each store is a node of its own. */
+  /** Whether stores have node ids. If not, each store is a node of its own. */
   readonly hasIds: boolean
   readonly all: readonly NodeView[]
   /** The nodes that have a store which is not being removed. */

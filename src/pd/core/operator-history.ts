@@ -32,7 +32,7 @@ export class OperatorHistory {
 
   add(note: OperatorNote, atMs: number): void { if (this.#ended.push({ note, atMs }) > historyMax) this.#ended.shift() }
 
-  /** The newest first. */
+  /** Lists the matching finished operators, newest first. */
   list(isWanted: (note: OperatorNote) => boolean, nowMs: number, countMax = historyMax): readonly OperatorRecord[] {
     return this.#ended.filter(({ note }) => isWanted(note)).slice(-countMax).map(({ note, atMs }) => recordOf(note, nowMs, atMs)).reverse()
   }

@@ -18,7 +18,7 @@ export const majorityOf = (voters: number): number => Math.floor(voters / 2) + 1
 
 /**
  * Why a step should no longer wait for a replica: PD, or the region's leader, has had no message from it for `storeDisconnectMs`.
- * @returns undefined if both have
+ * @returns undefined if both have heard from the replica
  */
 export function silenceOf(
   { peerId, storeId }: PeerRef, region: RegionRecord, stores: ReadonlyMap<StoreId, StoreView>,

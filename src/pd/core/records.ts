@@ -18,7 +18,7 @@ export function writeLabels(writer: ByteWriter, labels: StoreMeta['labels']): vo
   for (const [name, value] of sorted) writer.text(name).text(value)
 }
 
-/** `__proto__` is treated like any other name. */
+/** Decodes a store's labels. `__proto__` is treated like any other name. */
 export const readLabels = (reader: ByteReader): StoreMeta['labels'] =>
   Object.fromEntries(Array.from({ length: reader.uint() }, () => [reader.text(), reader.text()]))
 

@@ -29,7 +29,7 @@ export interface Loss extends Span {
 export interface RecoveryStep {
   readonly action: 'replay' | 'drop' | 'refound' | 'fill'
   readonly replica: Survivor | undefined
-  /** Each becomes a region. */
+  /** The key ranges that this step recovers. Each becomes a region. */
   readonly losses: readonly Loss[]
 }
 
@@ -101,8 +101,8 @@ const isAwaited = ({ mergesInto, storeId }: Survivor, survivors: readonly Surviv
   mergesInto !== 0 && !lost.has(mergesInto) && survivors.some(one => one.storeId === storeId && one.region.regionId === mergesInto)
 
 /**
- * Gives each unserved key to the claiming region with the highest version. Refounding deletes the rest of a replica's rows, so
- * it waits until all higher claims on them are being served.
+ * Assigns each unserved key to the region with the highest version that covers it. Recreating regions from a replica (`refound`)
+ * deletes its other rows, so that step waits until all higher-version regions that cover them are serving.
  * @param sources  sorted with the best log first
  */
 function shareOut(sources: readonly Survivor[], waiting: readonly Region[], served: KeyCover, routes: readonly RegionRoute[]):

@@ -149,5 +149,5 @@ export class RegionCensus {
   }
 }
 
-/** Differs from every key text, which has only one-byte characters. */
+/** A sentinel for the end of the key space. It differs from every key text, which has only one-byte characters. */
 const noMore = '\uffff'

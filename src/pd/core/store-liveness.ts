@@ -72,7 +72,7 @@ export class StoreLiveness {
     return false
   }
 
-  /** Negative if the store's clock is behind, which is reported only after `clockSamples` heartbeats. */
+  /** How far the store's clock is ahead of PD's. A negative offset is reported only after `clockSamples` heartbeats. */
   clockAheadMs(storeId: StoreId): number {
     const aheadMs = this.#heard.get(storeId)?.aheadMs ?? []
     return aheadMs.length < clockSamples ? Math.max(0, ...aheadMs) : Math.max(...aheadMs)

@@ -11,7 +11,7 @@ export interface StoreView {
   readonly isBusy: boolean
   readonly regions: number
   readonly space: StoreSpace
-  /** Absent for a tombstone. */
+  /** The node that the store belongs to; absent for a tombstone. */
   readonly node?: NodeView | undefined
 }
 

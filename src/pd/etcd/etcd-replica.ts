@@ -56,7 +56,7 @@ export class EtcdReplica {
     })
   }
 
-  /** False until every node of the cluster supports the store. */
+  /** Whether the etcd store is enabled, which requires that every node of the cluster supports it. */
   get isEnabled(): boolean { return hasFeature(this.#ports.state().features, 'etcd') }
   /** The etcd state as applied on this member. Do not keep it: a Raft snapshot replaces it. */
   get state(): Pick<EtcdState, 'history' | 'leases' | 'isImported'> { return this.#ports.state().etcd }

@@ -16,7 +16,7 @@ interface Revision {
  * replicated history before the next event-loop iteration, so that history alone would cancel watchers that are not slow.
  */
 export class RecentEvents {
-  /** Consecutive, from `#first` on. */
+  /** The revisions that are kept. They are consecutive, starting at `#first`. */
   readonly #revisions = new Map<bigint, Revision>()
   #first = 0n
   #bytes = 0

@@ -31,7 +31,7 @@ export class MemberChanges {
 
   constructor(node: MemberNode) { this.#node = node }
 
-  /** The new member has no vote until it has started and caught up. Until it starts, repeating the request returns the same id. */
+  /** Adds a member, which votes once it has started and caught up. Until it starts, repeating the request returns the same id. */
   add(name: string, respond: Respond<{ readonly memberId: number }>): void {
     const members = this.#node.members().filter(member => member.role !== 'leaving')
     const known = members.find(member => member.name === name)

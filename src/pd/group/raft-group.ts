@@ -120,7 +120,7 @@ export class RaftGroup {
   /** The target of a leader transfer in progress, or 0. */
   get transferee(): number { return this.#node.leadTransferee }
   get isStalled(): boolean { return this.stalledMs >= stall.handOverMs }
-  /** What distance adds to this member's timeouts. */
+  /** The time that is added to this member's timeouts to allow for network round trips. */
   get slackMs(): number { return this.#driver.slackTicks * this.#deps.config.tickMs }
   get voterIds(): readonly number[] { return this.#node.confState.voters }
   /** How long a sync has been pending without any progress of the log. */
@@ -130,7 +130,7 @@ export class RaftGroup {
    * then has that commit index on disk, so no restart can make a removed member's vote necessary again.
    */
   get areMembersSettled(): boolean { return this.#applied > Math.max(this.#changedAtIndex, this.#node.pendingConfIndex) }
-  /** Undefined if no leader has been heard from since this member started. */
+  /** The time since this member last heard from a leader or held the lease; undefined if it has not since it started. */
   get sinceHeardMs(): number | undefined {
     return this.#heardAtMs === undefined ? undefined : this.#env.clock.monotonicMs() - this.#heardAtMs
   }

@@ -12,7 +12,7 @@ const answerMsMax = 2_000
 /** A follower's in-memory copy of the leader's regions (core/region-feed.ts), so that it can serve routes as soon as it is elected. */
 export class RegionFollower {
   readonly #clock: Clock
-  /** Undefined while this member leads. */
+  /** The copy of the leader's region tree; undefined while this member leads. */
   #tree: RegionTree | undefined = new RegionTree()
   #position: SyncPosition = { term: 0, sequence: 0, copyFrom: undefined }
   #dueMs = 0

@@ -18,7 +18,7 @@ export class Routes {
   readonly feed: RegionFeed
   readonly #env: Env
   readonly #confirmed: RegionTree
-  /** Receives every update of `#confirmed`. */
+  /** The region tree from this member's time as a follower. It also receives every update of `#confirmed`. */
   #inherited: RegionTree | undefined
   /** Matching digests that wait for the next walk over the inherited tree. */
   #matched = new Map<StoreId, LedRegions>()

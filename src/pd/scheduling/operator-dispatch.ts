@@ -35,7 +35,7 @@ interface Delivery {
  */
 export class OperatorDispatch {
   readonly #port: DispatchPort
-  /** Keyed by operator step. */
+  /** The delivery state of each operator step. */
   readonly #deliveries = new WeakMap<Operator, Delivery>()
   readonly #due = new Map<StoreId, RegionId[]>()
   #nowMs = 0
@@ -43,7 +43,7 @@ export class OperatorDispatch {
 
   constructor(port: DispatchPort) { this.#port = port }
 
-  /** 0 if stores need not poll. */
+  /** The interval at which stores should poll for operators; 0 if they need not poll. */
   get pollMs(): number { return this.#nowMs - this.#activeAtMs < lingerMs ? pollIntervalMs(this.#port.storeCount()) : 0 }
 
   onTick(nowMs: number): void {

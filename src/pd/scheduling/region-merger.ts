@@ -20,7 +20,7 @@ export interface MergerPort {
   readonly tree: RegionTree
   readonly operators: Operators
   readonly labels: RegionLabels
-  /** Returns undefined while more ids are being allocated. */
+  /** Takes an id for a new peer. Returns undefined while more ids are being allocated. */
   readonly takeId: () => number | undefined
   readonly bounds: () => MergeBounds
   /** Requests per second; 0 unless the region is among the busiest of its store. */
@@ -41,7 +41,7 @@ const regionsPerPatrol = 4_096
 /** A region with more requests per second is not merged: it may have been split by load, and would be split again. */
 const requestsMax = 500
 
-/** A forced merge of a source above the first size must not result in a region above the second. */
+/** Size limits of a forced merge: a source region larger than `source` must not result in a region larger than `result`. */
 const forcedBytesMax = { source: 16 << 20, result: 1 << 30 }
 
 const offText = 'region merge is disabled (schedule.enable-region-merge)'

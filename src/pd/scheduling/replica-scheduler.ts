@@ -37,7 +37,7 @@ export interface SchedulerPort {
   readonly nodes: () => Nodes
   /** All ids up to this bound have been allocated. */
   readonly idBound: () => number
-  /** Returns undefined while more ids are being allocated. */
+  /** Takes an id for a new peer. Returns undefined while more ids are being allocated. */
   readonly takeId: () => number | undefined
   /** True if the cluster supports joint membership changes. */
   readonly hasJointMembers: () => boolean
@@ -178,7 +178,7 @@ export class ReplicaScheduler {
     this.#port.env.log(level, 'pd.operator-withdrawn', { region: record.regionId, kind: pending.operator.kind, reason })
   }
 
-  /** The silence of a replica that a remaining step creates, promotes or makes the leader. */
+  /** Describes an unresponsive replica that the operator has yet to create, promote or make the leader; undefined if there is none. */
   #silentTarget(pending: PendingOperator, record: RegionRecord, views: ReadonlyMap<StoreId, StoreView>): string | undefined {
     const { steps, at, operator } = pending
     // The region's leader completes a joint change by itself.
@@ -196,7 +196,10 @@ export class ReplicaScheduler {
     return isBegun(operator, record) ? undefined : stepRefusal(nodesIn(views), operator, record.peers())
   }
 
-  /** An eviction or an administrator's transfer cannot wait for its target to be stable. Any other is planned again when it is. */
+  /**
+   * Why a leader transfer's target is too unstable now. The transfer is planned again once the target is stable.
+   * Evictions and manual transfers are exempt, because they cannot wait.
+   */
   #unstableTarget({ operator, source }: PendingOperator, { leaderStore: from }: RegionRecord): string | undefined {
     if (operator.kind !== 'transferLeader' || source === 'manual' || from === undefined) return undefined
     return this.#port.leadsNot(from) === undefined ? this.#port.liveness.instability(from, operator.peer.storeId) : undefined
@@ -367,7 +370,10 @@ export class ReplicaScheduler {
     return refusal
   }
 
-  /** Force does not override this. A learner that could never be promoted is refused too, unless the rules have learners. */
+  /**
+   * Refuses a manual operator, even a forced one, that would put a second voter of the region on a node.
+   * A learner that could never be promoted is refused too, unless the rules have learners.
+   */
   #nodeRefusal(asked: Operator, record: RegionRecord): ServerError | undefined {
     const { config } = this.#port
     const views = this.storeViews()
@@ -392,7 +398,7 @@ export class ReplicaScheduler {
     return undefined
   }
 
-  /** The region must have no operator, or a scheduler's operator, which is replaced. */
+  /** Adds a scheduler's operator. The region must have no operator, or another one of a scheduler, which is replaced. */
   addScheduled(plan: OperatorPlan, reason: string): void {
     this.operators.add(plan, 'scheduler', this.#nowMs, reason)
     this.#log(plan, plan.by ?? 'scheduler', reason)

@@ -20,7 +20,7 @@ import type { StoreSums } from '../core/schedule/store-sums.js'
 import { absentText, quoted } from '../core/schedule/scheduler-requests.js'
 import type { Leadership } from '../leadership.js'
 
-/** Limits per response. */
+/** The most decisions and regions that one response lists. */
 const decisionsMax = 20
 const hotRegionsMax = 1_000
 const leavingRegionsMax = 10
@@ -142,7 +142,7 @@ function explainStore({ coordinator, tree, scheduler: checker }: Leadership, id:
   return ok({ facts: [...facts, ...leaving], obstacles: [...paused, ...removalObstacles(round, [store])], decisions })
 }
 
-/** The obstacles are those to removing the node, or with `node-stop` those to stopping it for a while. */
+/** Explains a node's state and what blocks its removal or, with `node-stop`, what blocks stopping it for a while. */
 function explainNode({ coordinator, nodes, tree }: Leadership, name: string, subject: 'node' | 'node-stop'): Explained {
   const node = nodes.named(name)
   if (node === undefined) return invalid(noNodeText(name, nodes))

@@ -8,7 +8,7 @@ import { formatBytes } from './units.js'
 import { isListed, unusedKeys } from './upstream.js'
 
 export interface ConfigMistake {
-  /** `karst.toml:12:3`, `--addr`, or a key if only default values are involved. */
+  /** Where the mistake is: `karst.toml:12:3`, `--addr`, or a key if only default values are involved. */
   readonly where: string
   readonly text: string
 }
@@ -32,7 +32,7 @@ export class ConfigReader {
   /** Keys whose last value was invalid. */
   readonly broken = new Set<string>()
   readonly mistakes: ConfigMistake[] = []
-  /** Errors for a node without data, and warnings for one that has data. */
+  /** Mistakes that are errors for a node without data, but only warnings for one that has data. */
   readonly newDataMistakes: ConfigMistake[] = []
   readonly #schema: Schema
   readonly #machine: Machine

@@ -12,7 +12,7 @@ export interface Field {
   readonly key: string
   readonly kind: FieldKind
   readonly default: Value
-  /** Meaning, trade-off, and what zero or empty means. */
+  /** The setting's documentation: its meaning, its trade-off, and what zero or empty means. */
   readonly doc: string
   /** The inclusive minimum, in ms, bytes or units. */
   readonly min?: number
@@ -44,7 +44,7 @@ export interface Rule {
   readonly keys: readonly string[]
   /** @returns the error message, or undefined */
   readonly check: (values: Values) => string | undefined
-  /** An earlier release accepted this, so a node that already has data only gets a warning. */
+  /** An earlier release did not enforce this constraint, so a node that already has data only gets a warning. */
   readonly isForNewData?: true
 }
 

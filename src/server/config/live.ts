@@ -23,7 +23,7 @@ export class LiveConfig {
   #file: OnlineFile | undefined
   /** Applies new log settings. Absent: another program owns the logger. */
   onLogChange: ((log: LogOptions) => void) | undefined
-  /** Applies the other settings. */
+  /** Applies changed settings other than those of the log. */
   onChange: (values: ConfigValues) => void = () => {}
 
   /** @param read  reads the file and the flags again; throws if they are invalid */
@@ -37,7 +37,7 @@ export class LiveConfig {
   get values(): ConfigValues { return this.#values }
   get log(): LogOptions { return logOptions(this.#values) }
   get logLevel(): LogOptions['level'] { return this.#values.text('log.level') as LogOptions['level'] }
-  /** '': the node logs to standard error, or to another program's logger. */
+  /** The node's log file; '' if it logs to standard error, or to another program's logger. */
   get ownLogFile(): string { return this.onLogChange === undefined ? '' : this.log.file }
   /** The keys that were set online. */
   get onlineKeys(): readonly string[] { return Object.keys({ ...this.#online.values, ...this.#temporary }) }

@@ -8,7 +8,7 @@ import { formatBytes, formatDuration } from './units.js'
 export type { ConfigMistake }
 
 export interface ConfigInput {
-  /** Parsed by config/toml, which is loaded only if there is a file. */
+  /** The configuration file, already parsed, so that config/toml is loaded only if there is a file. */
   readonly file?: { readonly path: string; readonly toml: TomlFile }
   /** The given flags, by long name without dashes. They override the file. */
   readonly flags: Readonly<Record<string, unknown>>

@@ -15,7 +15,7 @@ export interface OnlineFile {
   write(text: string): void
 }
 
-/** null removes the online value. */
+/** Online changes of settings, by key. null removes a key's online value. */
 export type Changes = Readonly<Record<string, Value | null>>
 
 interface Entry {

@@ -265,11 +265,11 @@ export interface PdSettings {
   readonly advertisePeerUrls: readonly string[]
   readonly join: readonly string[]
   readonly statusAddress: string
-  /** '': no extra gRPC listener. */
+  /** The address of the extra gRPC listener; '' for none. */
   readonly grpcAddress: string
   readonly initialCluster: string
   readonly dataDir: string
-  /** '': the default path. */
+  /** The path of the cluster secret; '' for the default path. */
   readonly clusterSecretFile: string
   /** The file of the status token; '' for no token. */
   readonly statusTokenFile: string

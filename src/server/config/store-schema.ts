@@ -341,7 +341,7 @@ const timingFields: readonly Field[] = [
   },
 ]
 
-/** The store reads these each time that it needs them, from the objects that `updateStoreSettings` changes. */
+/** The settings that can change at run time. The store reads them on each use, from the objects that `updateStoreSettings` changes. */
 const liveKeys = new Set([
   'server.graceful-shutdown-timeout', 'server.graceful-shutdown-quiet-time', 'storage.ttl-check-poll-interval', 'gc.check-interval',
   'resolved-ts.advance-ts-interval', 'pessimistic-txn.in-memory', 'raftstore.lazy-append-interval', 'raftstore.proposals-pending-max',
@@ -372,7 +372,7 @@ export interface StoreSettings {
   readonly advertiseAddress: string
   readonly statusAddress: string
   readonly advertiseStatusAddress: string
-  /** '': no extra gRPC listener. */
+  /** The address of the extra gRPC listener; '' for none. */
   readonly grpcAddress: string
   readonly standardGrpc: {
     readonly isEnabled: boolean
@@ -383,7 +383,7 @@ export interface StoreSettings {
     readonly initialView: KeyView | undefined
   }
   readonly labels: Readonly<Record<string, string>>
-  /** '': the store does not belong to a `karst node`. */
+  /** The id of the `karst node` that the store belongs to; '' for none. */
   readonly nodeId: string
   /** The API V1 mode; undefined for API V2. */
   readonly bareApi: BareApi | undefined
@@ -391,7 +391,7 @@ export interface StoreSettings {
   readonly registerAfter: number
   readonly serveAfter: number
   readonly dataDir: string
-  /** '': the default path. */
+  /** The path of the cluster secret; '' for the default path. */
   readonly clusterSecretFile: string
   readonly adminHosts: readonly string[]
   readonly shutdownMsMax: number

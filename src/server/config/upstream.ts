@@ -9,7 +9,7 @@ export type Translation =
 /** A security or durability setting that karst has in one form only. Any other value is an error. */
 export interface FixedSetting {
   readonly accepted: readonly unknown[]
-  /** Why, and what to do instead. */
+  /** Explains why other values are refused, and what to do instead. */
   readonly advice: string
 }
 

@@ -32,7 +32,7 @@ export interface StoreStorage extends LogStorage {
   readonly checksum?: Checksum
   /** Without a folder: where online settings are saved. */
   readonly onlineFile?: OnlineFile
-  /** undefined if there is no disk to measure. `stores` is the number of stores that use the disk; default: 1. */
+  /** Measures the disk's space; undefined if there is no disk. `stores` is the number of stores that use the disk; default: 1. */
   readonly diskSpace: ((stores?: number) => DiskSpace) | undefined
 }
 

@@ -2,7 +2,7 @@
 import { isUtf8 } from 'node:buffer'
 import { closeSync, createReadStream, openSync, readSync } from 'node:fs'
 
-/** The message names the file, and the line if there is one. */
+/** A text file cannot be read or decoded. The message names the file, and the line if there is one. */
 export class TextFileError extends Error {
   override readonly name = 'TextFileError'
 }
@@ -16,7 +16,7 @@ export interface TextLine {
   readonly mistake?: string
 }
 
-/** A file that is read whole, or one line of a stream. A line must hold the largest value in hex. */
+/** The size limit of a file that is read whole, or of one line of a stream. A line must hold the largest value in hex. */
 export const textBytesMax = 64 << 20
 const chunkBytes = 64 << 10
 
@@ -42,7 +42,7 @@ export function pastedTextHint(line: string): string {
 export class LineDecoder {
   readonly #name: string
   #encoding: Encoding | undefined
-  /** The start of the file until its encoding is known, then half a UTF-16 unit. */
+  /** Bytes that are not decoded yet: the start of the file until its encoding is known, and later half a UTF-16 unit. */
   #bytes = Buffer.alloc(0)
   /** The unfinished line, one character per code unit. */
   #units = ''

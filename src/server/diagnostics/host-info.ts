@@ -12,7 +12,7 @@ type Pairs = readonly (readonly [string, string | number])[]
 type Counters = ReadonlyMap<string, readonly number[]>
 
 const sampleMs = 1_000
-/** A host with many containers has some hundred kernel parameters for each of their network devices. */
+/** The most kernel parameters that are listed. A host with many containers has some hundred for each of their network devices. */
 const parametersMax = 10_000
 /**
  * The number of kernel parameters read concurrently. One at a time, a busy store would miss TiDB's limit of 10 s. Many more would delay
@@ -22,7 +22,7 @@ const parametersAtOnce = 32
 
 const item = (tp: string, name: string, pairs: Pairs): ServerInfoItem =>
   ({ tp, name, pairs: pairs.map(([key, value]) => ({ key, value: String(value) })) })
-/** Empty if the file is missing or may not be read. */
+/** A file's text; empty if the file is missing or may not be read. */
 const textOf = (path: string): Promise<string> => readFile(path, 'utf8').catch(() => '')
 const share = (part: number, whole: number): string => (whole === 0 ? 0 : part / whole).toFixed(2)
 const usage = (total: number, free: number): Pairs => [
@@ -73,7 +73,7 @@ const ioRates = {
   'read_io/s': 0, 'read_merges/s': 1, 'read_ticks/s': 3, 'write_io/s': 4, 'write_merges/s': 5, 'write_ticks/s': 7, 'io_ticks/s': 9,
 }
 
-/** Takes a second, over which it measures the rates. */
+/** The host's load, including CPU, network and disk rates. It takes a second, over which it measures them. */
 export async function loadInfo(): Promise<ServerInfoItem[]> {
   const [before, startMs] = [await sample(), performance.now()]
   await sleep(sampleMs)

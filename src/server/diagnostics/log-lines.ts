@@ -8,7 +8,7 @@ import { textOf } from '../process/logging.js'
 export interface LogEntry {
   readonly timeMs: number
   readonly level: LogLevel
-  /** The node, the event and its fields. */
+  /** The text of the log line: the node, the event and its fields. */
   readonly message: string
 }
 

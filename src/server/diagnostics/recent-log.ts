@@ -9,7 +9,7 @@ const ranks: Readonly<Record<LogLevel, number>> = { debug: 0, info: 1, warn: 2, 
 /** A node's latest log lines, which can be searched although it logs to standard error or to a program's logger. */
 export class RecentLog {
   readonly #lines: string[] = []
-  /** Logs to the sink that it wraps, too. */
+  /** A log sink that keeps the recent lines, and also passes each event to the wrapped sink. */
   readonly sink: LogSink
 
   constructor(inner: LogSink, lowest: () => LogLevel) {

@@ -32,7 +32,7 @@ const levels = { debug: LogLevel.Debug, info: LogLevel.Info, warn: LogLevel.Warn
 export function addDiagnostics(server: GrpcServer, node: DiagnosedNode): GrpcServer {
   const isAdminHost = hostList(node.adminHosts)
   let calls = 0
-  /** Under TLS the server has checked the role. */
+  /** Runs a diagnostics call if it is an admin's and within the concurrency limit. Under TLS the server has already checked the role. */
   const admit = async <T>(call: CallContext, run: () => Promise<T>): Promise<T> => {
     const host = hostOf(call.remote)
     if (call.identity === undefined && !isAdminHost(host) && !isFromLoopback(host, name => call.metadata(name) !== undefined)) {

@@ -3,7 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 
 /** Above this share of its time, the event loop counts as busy with foreground requests. */
 const busyUtilization = 0.5
-/** While it is busy, an export pauses for this many times as long as its last step took. */
+/** While the event loop is busy, an export pauses for this many times as long as its last step took. */
 const pauseFactor = 3
 const pauseMsMax = 250
 /** The utilization is measured over at least this long. */
@@ -15,7 +15,7 @@ export interface PacerWorld {
   readonly nowMs: () => number
   /** The total time for which the event loop has been running code. */
   readonly activeMs: () => number
-  /** Ends early if the signal is aborted. */
+  /** Waits for `ms`, or until the signal is aborted. */
   readonly sleep: (ms: number, signal: AbortSignal) => Promise<void>
 }
 

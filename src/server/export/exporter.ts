@@ -24,7 +24,7 @@ export interface ExporterOptions {
   readonly settings: Pick<BackupSettings, 'bytesPerSecond' | 'fileBytes'>
   /** The rate limit of requests that only compute digests. */
   readonly importBytesPerSecond: () => number
-  /** Both are undefined until the store serves. */
+  /** `store` and `reads` return undefined until the store serves. */
   readonly store: () => StoreApi | undefined
   readonly reads: () => RangeReads | undefined
 }
@@ -50,7 +50,7 @@ export class Exporter implements Exports {
   #isClosed = false
   readonly #waiting: (() => void)[] = []
   #running = 0
-  /** The builds that may be using the engine. */
+  /** The export files that are being built, which may be using the engine. */
   readonly #building = new Set<Promise<unknown>>()
   readonly #counts = { export_read_bytes_total: 0, export_file_bytes_total: 0 }
 
@@ -169,7 +169,7 @@ export class Exporter implements Exports {
 
 const oldestTs = ({ ts, sinceTs }: ExportRequest): ExportRequest['ts'] => sinceTs === tsZero ? ts : sinceTs
 
-/** Call it while the view is valid. */
+/** Validates an export's range and pins a snapshot of it. Call it while the region view is valid. */
 function pinned(store: StoreApi, request: ExportRequest, view: RegionView, at?: ReadAt): Result<Snapshot, ServerError> {
   const { region } = view
   const range = { start: request.range.start, end: endWithin(request.range.end, region) }

@@ -32,7 +32,10 @@ function locationOf({ directory, s3 }: ExportTarget): StorageLocation {
   return { ...s3, kind: 's3', isPathStyle: true, storageClass: '', sse: '', sseKmsKeyId: '', acl: '' }
 }
 
-/** The same path may be another directory on this machine, and a file system may be unmounted at any time. The token shows that. */
+/**
+ * Opens a backup location and runs `use`, if the location holds the token that the command wrote.
+ * The same path may be another directory on this machine, and a file system may be unmounted at any time.
+ */
 export async function withStorage(
   external: ExternalStorages, target: ExportTarget, signal: AbortSignal, use: (storage: ExternalStorage) => Promise<void>,
 ): Promise<void> {

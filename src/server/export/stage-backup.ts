@@ -16,7 +16,7 @@ import { checkMsMax, storageHandler, storageTimeShare, withStorage } from './sha
 export interface StageBackupOptions {
   readonly env: Env
   readonly external: ExternalStorages
-  /** Undefined until the store serves. */
+  /** The store's ingest service; undefined until the store serves. */
   readonly ingests: () => StoreIngests | undefined
   readonly isInMemory: boolean
 }

@@ -40,7 +40,7 @@ export class S3Backend implements Backend {
 
   private constructor(storage: S3Storage) { this.#storage = storage }
 
-  /** Sends no request. */
+  /** Validates the location and creates the backend, without sending a request to S3. */
   static async open(location: S3Location, { check, usesNodeCredentials, retryMs }: S3Policy): Promise<S3Backend> {
     const mistake = mistakeOf(location)
     if (mistake !== undefined) throw new ExternalStorageError('invalid', `cannot use the S3 location: ${mistake}`)

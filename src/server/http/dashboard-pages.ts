@@ -37,11 +37,11 @@ const headers = {
     + "base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'",
 }
 
-/** Each member serves this about itself. The leader requests it for the member's page. */
+/** The path at which each PD member serves its own counters. The leader requests it for that member's dashboard page. */
 const samplePath = `${apiPrefix}member-sample`
 
 export interface DashboardHost {
-  /** undefined for an in-memory member. */
+  /** The data folder; undefined for an in-memory member. */
   readonly folder: string | undefined
   readonly channelTo: (memberId: number) => RpcChannel | undefined
 }

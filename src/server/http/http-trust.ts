@@ -16,7 +16,10 @@ const loopbackName = /^(localhost|127(\.\d{1,3}){3}|\[::1\])(:\d+)?$/i
 /** A web page can point a name of its own at 127.0.0.1 (DNS rebinding), but the browser then sends that name as the host. */
 export const isCalledLoopback = (headers: IncomingHttpHeaders): boolean => loopbackName.test(headers.host ?? '')
 
-/** Probes and scrapers send whatever name they were given. The dashboard's files are public, and its data needs trust anyway. */
+/**
+ * Whether a path is exempt from the Host header check. Probes and scrapers send whatever name they were given.
+ * The dashboard's files are public, and its data needs trust anyway.
+ */
 export const isForAnyHost = (path: string): boolean =>
   /^\/(live|ready|metrics|pd\/api\/v1\/(ping|health)|dashboard(\/.*)?)?$/.test(path)
 
@@ -26,7 +29,7 @@ export function isCrossSite({ origin, host, 'sec-fetch-site': site }: IncomingHt
   return origin !== undefined && origin.replace(/^https?:\/\//, '') !== host
 }
 
-/** A browser on a TiDB host runs other sites' pages, and a proxy there relays other hosts' requests. */
+/** Headers that reveal a browser or a proxy. These are not trusted even on a TiDB host, because they act for other sites or hosts. */
 const foreignHeaders = ['origin', 'sec-fetch-site', 'forwarded', 'x-forwarded-for', 'x-real-ip', 'via']
 
 /** @param token  undefined: none is configured */

@@ -33,7 +33,7 @@ export interface StatusPages {
   ready(): readonly ReadyCheck[] | Promise<readonly ReadyCheck[]>
   /** Liveness, for supervisors that restart the process. */
   live?(): readonly ReadyCheck[]
-  /** `POST /config` goes to `page`. */
+  /** The response to `GET /config`. `POST /config` goes to `page`. */
   config(headers: IncomingHttpHeaders): unknown
   /** The pages specific to this kind of node. Returns undefined if there is no such page. */
   page?(request: StatusRequest): StatusPage | undefined | Promise<StatusPage | undefined>
@@ -47,7 +47,7 @@ export interface StatusRequest {
   /** The raw query with its `?`, because keys in it need not be UTF-8. */
   readonly search: string
   readonly query: URLSearchParams
-  /** Empty when another member has forwarded the request. */
+  /** The request headers; empty when another member has forwarded the request. */
   readonly headers: IncomingHttpHeaders
   /** The request body: at most `bodyBytesMax`; empty with GET, except for the one route that needs it. */
   readonly body: string
@@ -89,7 +89,7 @@ const stallMsMax = 60_000
 export const bodyBytesMax = 1 << 20
 const commonPaths = ['/status', '/live', '/ready', '/metrics', '/config']
 const requestMsMax = 10_000
-/** The common paths have no shared limit, so that probes always get through. This one is for each connection. */
+/** The limit per connection on pipelined requests to `commonPaths`. They have no shared limit, so that probes always get through. */
 const commonPipelinedMax = 4
 /** Security headers. Responses must not be cached, framed or sniffed, and may not load anything from another origin. */
 const hardening = {

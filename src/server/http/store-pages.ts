@@ -30,7 +30,7 @@ export interface StorePageSource {
   readonly startedAtWallMs: number
   /** The start time, on the monotonic clock, because the wall clock may step back. */
   readonly startedAtMs: number
-  /** undefined until the store has recovered. */
+  /** The running store; undefined until it has recovered. */
   readonly store: StoreApi | undefined
   readonly pdHeardAtMs: number
   readonly freeBytes: number | undefined
@@ -41,8 +41,8 @@ export interface StorePageSource {
 const heartbeatsMissedMax = 4
 const cacheKey = 'storage.block-cache.capacity'
 /**
- * BR works on 8 regions of a store at a time for each thread. With more, their first files could expire before their last ones are
- * staged. Without this key it works on none, and waits forever.
+ * The import thread count that BR reads from a store's configuration. BR restores 8 regions at a time per thread. With more threads,
+ * a region's first files could expire before its last ones are staged. Without this key BR restores none, and waits forever.
  */
 const importThreads = { 'import.num-threads': 2 }
 const regionsShownMax = 1_000

@@ -34,7 +34,7 @@ export class LatencyRecorder implements DiskTimes {
   #lastPuts: RequestGroup | undefined
   /** `server.time-requests`. A change does not affect requests in progress. */
   isOn = true
-  /** Set by the node that owns the process and the coprocessor. */
+  /** Returns the load of the process and the coprocessor. The node that owns them sets it. */
   load: () => Pick<StoreVitals, 'process' | 'coprocessor'> = () => ({})
 
   constructor(env: Env, storeId: () => StoreId, settings: SlowLogSettings) {

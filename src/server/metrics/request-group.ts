@@ -12,7 +12,7 @@ const apartMsMax = 0.5
 // Hot path: measure changes with bench put, bench get.
 export class RequestGroup {
   readonly trace: RequestTrace
-  /** A copy that holds the trace, because the gateway uses one context for several requests. */
+  /** The request context with the trace. It is a copy, because the gateway uses one context for several requests. */
   readonly context: RequestContext
   size = 1
   answered = 0

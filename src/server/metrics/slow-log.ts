@@ -25,7 +25,7 @@ const rounded = (ms: number): number => Math.round(ms * 100) / 100
 export class SlowLog {
   readonly #env: Env
   readonly #storeId: () => number
-  /** Keyed by minute, slowest first. */
+  /** The slowest requests of each minute, slowest first. */
   readonly #minutes = new Map<number, SlowEntry[]>()
   #loggedAtMs = -Infinity
   #suppressed = 0

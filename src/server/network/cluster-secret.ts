@@ -59,7 +59,7 @@ function homeOfUser(): string {
   }
 }
 
-/** Does nothing if the file exists. Creation is atomic, so nodes that start together get the same secret. */
+/** Creates the cluster secret's file unless it exists. Creation is atomic, so nodes that start together get the same secret. */
 export function createClusterSecretFile(path: string): void {
   try {
     if (statSync(path, { throwIfNoEntry: false }) !== undefined) return
@@ -71,7 +71,7 @@ export function createClusterSecretFile(path: string): void {
   }
 }
 
-/** The parent must exist. Node's recursive mkdir is avoided, because it loops forever where no folder can be created, as in /proc. */
+/** Creates a folder in an existing parent. Node's recursive mkdir would loop forever where no folder can be created, as in /proc. */
 function makeFolder(path: string): void {
   try {
     mkdirSync(path, { mode: 0o700 })

@@ -1,6 +1,6 @@
 import type { Env, LogFields } from '../../common/env.js'
 
-/** Lines in one second. Beyond the first limit only new causes are logged, so that a client that retries cannot hide another's failure. */
+/** The most log lines per second. Beyond `repeated` only new causes are logged, so that a retrying client cannot hide another's failure. */
 const linesMax = { repeated: 10, all: 20 }
 
 /** A rate-limited log for an event that clients can trigger at will. `count` includes the events that were not logged. */

@@ -3,8 +3,8 @@ import { createServer } from 'node:net'
 import type { ListenOptions, Server } from 'node:net'
 
 /**
- * Below the range that systems give to outgoing connections and to port 0 (Linux: 32768 on): either could take a port
- * before its node listens, or while the node is down.
+ * The range from which ports are picked. It is below the ephemeral ports (Linux: 32768 on), where an outgoing connection or a listener
+ * on port 0 could take a port before its node listens, or while the node is down.
  */
 const portMin = 10_240
 const portEnd = 32_768

@@ -36,7 +36,7 @@ export interface ServingMember {
   readonly handlers: RpcHandlers
   /** The client addresses, as advertised. */
   readonly clientAddresses: readonly string[]
-  /** `--grpc-addr`; '': none. */
+  /** The address of the extra gRPC listener (`--grpc-addr`); '' for none. */
   readonly grpcAddress: string
 }
 

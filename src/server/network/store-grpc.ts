@@ -45,9 +45,9 @@ export interface StoreGrpcHost {
   readonly coprocessor: Coprocessor
   readonly exports: Exports
   readonly external: ExternalStorages
-  /** Undefined until the store has started. */
+  /** The store's staging area for files to ingest; undefined until the store has started. */
   readonly staging: () => Staging | undefined
-  /** 0 until the store has joined its cluster. */
+  /** The store's id; 0 until it has joined its cluster. */
   readonly storeId: () => StoreId | 0
   readonly clusterId: () => bigint
   /** The store's advertised native address. */

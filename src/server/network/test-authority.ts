@@ -15,7 +15,7 @@ export interface IssueOptions {
   readonly commonName?: string
   /** Subject alternative names. Default: loopback. */
   readonly hosts?: string
-  /** Default 365. With -1 it has expired. */
+  /** For how many days the certificate is valid. Default 365. -1 creates an expired one. */
   readonly days?: number
   readonly usages?: string
 }

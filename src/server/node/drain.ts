@@ -48,7 +48,7 @@ async function drain(pd: DrainPd, meta: StoreMeta): Promise<DrainStep> {
   return { kind: 'moving', regions: regions ?? 0 }
 }
 
-/** For logs and status pages. */
+/** Describes the progress of a drain, for logs and status pages. */
 export function drainText(step: DrainStep | undefined): string {
   switch (step?.kind) {
     case 'moving': return `draining, ${step.regions} regions left`

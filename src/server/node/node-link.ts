@@ -57,7 +57,7 @@ export class NodeLink {
     return opened
   }
 
-  /** The store checks, not the node, so that a hung disk does not block the node. @throws StartupError */
+  /** Checks the store's data folder. It runs in the store, so that a hung disk does not block the node. @throws StartupError */
   checkFolder(): void { checkStoreFolder(this.config.values.text('storage.data-dir'), this.start.storeId) }
 
   attach(controls: NodeControls): void {

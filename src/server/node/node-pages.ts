@@ -11,11 +11,11 @@ import type { StoreProcess } from './store-process.js'
 /** One store in `/status`, and in the line that `--json` prints. */
 export interface StoreSummary {
   readonly number: number
-  /** 0 until it has registered. */
+  /** The store's id; 0 until it has registered. */
   readonly storeId: number
   /** The state of the store's process, or `draining`, or `removed`. */
   readonly state: string
-  /** Why it is in that state; '' while it just serves. */
+  /** The reason for the store's state; '' while it serves normally. */
   readonly detail: string
   readonly pid: number | null
   readonly restarts: number

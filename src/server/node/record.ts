@@ -24,13 +24,13 @@ export interface Listeners {
 const storeStates = ['active', 'draining', 'returning', 'released'] as const
 
 export interface StoreRecord {
-  /** Unique within the node, and never reused. It is not the store's id. */
+  /** The store's number, which is unique within the node and never reused. It is not the store's id. */
   readonly number: number
   /** The id of the data directory. */
   readonly disk: string
-  /** Relative to the data directory. It is `.` for a store that was adopted in place. */
+  /** The store's folder, relative to the data directory. It is `.` for a store that was adopted in place. */
   readonly folder: string
-  /** 0 until the store has registered. */
+  /** The store's id; 0 until it has registered. */
   readonly storeId: number
   readonly state: (typeof storeStates)[number]
   readonly listeners: Listeners
@@ -40,7 +40,7 @@ export interface StoreRecord {
 
 export interface NodeRecord {
   readonly nodeId: string
-  /** '' until a store has registered. */
+  /** The cluster id; '' until a store has registered. */
   readonly clusterId: string
   /** The number of the next new store. 1: the node has never had a store. */
   readonly nextNumber: number
@@ -57,7 +57,7 @@ export interface NodeRecord {
 export interface RecordCopy {
   /** The id of the directory that holds this copy. */
   readonly disk: string
-  /** After a crash between the writes of two copies, the higher one counts. */
+  /** The record's revision. After a crash between the writes of two copies, the copy with the higher revision wins. */
   readonly revision: number
   readonly record: NodeRecord
 }

@@ -7,7 +7,7 @@ import { openFilesMax } from '../process/open-files.js'
 import { cacheBytesOf } from '../store/cache-size.js'
 
 export interface Resources {
-  /** Fractional under a CPU quota. */
+  /** The number of usable cores, which may be fractional under a CPU quota. */
   readonly cores: number
   readonly memoryBytes: number
   readonly openFiles: number | undefined
@@ -16,7 +16,7 @@ export interface Resources {
 const mib = 1 << 20
 /** A store's event loop needs one core, and its syncs, compactions and scans about another. */
 const coresPerStore = 2
-/** For a busy store's heap, caches, memtables and request budgets. */
+/** The memory that a busy store needs for its heap, caches, memtables and request budgets. */
 const memoryPerStore = 1_536 * mib
 const automaticMax = 16
 /** With fewer open files, a store would serve only a few dozen clients. The limit is per process, so the stores can exceed it together. */

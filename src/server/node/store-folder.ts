@@ -29,7 +29,7 @@ export function identityIn(folder: string): FolderIdentity | undefined {
   throw new StartupError('dataDirDamaged', `${path} is damaged: it lacks a valid id`)
 }
 
-/** True also without STORE.json, which a store restores from its Raft log. */
+/** Whether a folder holds a store's data. STORE.json may be missing, because a store restores it from its Raft log. */
 export const hasStoreData = (folder: string): boolean => existsSync(join(folder, identityFile))
   || ['raft', 'db'].every(part => existsSync(join(folder, part)) && readdirSync(join(folder, part)).some(name => name !== 'lost+found'))
 

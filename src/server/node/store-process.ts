@@ -12,7 +12,7 @@ import type { Pages, ServingStore, StartMessage, StoreFailure, ToNode, ToStore }
 export interface StoreProcessOptions {
   readonly folder: string
   readonly log: Env['log']
-  /** Called for each start. */
+  /** Builds the message that configures the store. Called each time that its process starts. */
   readonly startMessage: () => StartMessage
   readonly onServing: (store: ServingStore) => void
   /** Called when the process has exited by itself. It is restarted, unless this calls `stop`. */
@@ -26,7 +26,7 @@ const restartMs = { min: 250, max: 30_000 }
 const healthyMs = 60_000
 /** How long a store may be silent. Recovery and closing do not yield to the event loop. */
 const silentMsMax = { starting: 300_000, serving: 60_000, stopping: 120_000 }
-/** Below the scrape timeout of ops/prometheus.yml, so that one stuck store does not hide the metrics of the others. */
+/** The timeout for a store's page. It is below the scrape timeout of ops/prometheus.yml, so a stuck store hides no other's metrics. */
 const pageMsMax = 3_000
 
 /** @param failures  in a row, from 1 */
@@ -50,9 +50,9 @@ export class StoreProcess {
   state: 'starting' | 'serving' | 'restarting' | 'stopping' | 'stopped' = 'starting'
   /** What the store reported at its latest successful start. */
   serving: ServingStore | undefined
-  /** Why it last exited, until it serves again. */
+  /** Why the store's process last exited. Cleared when the store serves again. */
   failure: StoreFailure | undefined
-  /** Exits since it last served for a minute. */
+  /** How often the process has exited since the store last served for a minute. */
   failures = 0
   restarts = 0
 
@@ -80,7 +80,7 @@ export class StoreProcess {
     return this.#requests.get(page)!.body as Promise<Pages[Name] | undefined>
   }
 
-  /** Call it every `aliveMs`. Calls are counted, not time, so that a paused machine does not make every store look hung. */
+  /** Kills the store if it hangs. Call it every `aliveMs`: it counts calls, not time, so that a paused machine does not look hung. */
   watch(): void {
     const { state } = this
     if (state === 'restarting' || state === 'stopped') return
@@ -90,7 +90,7 @@ export class StoreProcess {
     this.#child?.kill('SIGKILL')
   }
 
-  /** Idempotent. @returns the failure, if the store was serving and did not stop cleanly */
+  /** Stops the store's process. Idempotent. @returns the failure, if the store was serving and did not stop cleanly */
   async stop(handOverMs?: number): Promise<StoreFailure | undefined> {
     const wasServing = this.state === 'serving'
     clearTimeout(this.#restart)

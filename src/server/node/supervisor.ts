@@ -35,7 +35,7 @@ export interface SupervisorOptions {
   readonly secret: ClusterSecret
   /** Failpoints that apply to the node and to its stores. */
   readonly failpoints: readonly string[]
-  /** The process must exit. */
+  /** Called on a fatal error, after which the process must exit. */
   readonly onFatal: (error: Error) => void
 }
 
@@ -44,7 +44,7 @@ const localFailures: readonly string[] = ['crashed', 'dataDirDamaged', 'dataDirF
 /** The stores of a node that was just killed hold their folders until the kernel has freed their memory. */
 const inUseTries = 4
 const drainMs = { moving: 500, blocked: 2_000 }
-/** An obstacle is often brief, as after a start or a change of PD's leader. */
+/** When a blocked drain is first logged, and then again. An obstacle is often brief, as after a start or a change of PD's leader. */
 const blockedLog = { afterMs: 4_000, againMs: 60_000 }
 
 export class Supervisor implements NodeFace {
@@ -233,7 +233,7 @@ export class Supervisor implements NodeFace {
     else if (layout.usable.length === 0) this.#options.onFatal(removedError())
   }
 
-  /** Call it after `config` has been reloaded. The stores also reopen their log files. */
+  /** Applies a reloaded `config` to the store count and to the stores, which also reopen their log files. */
   reloaded(): void {
     this.#applyCount()
     this.#reloadStores()

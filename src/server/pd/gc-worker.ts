@@ -9,7 +9,7 @@ import type { PdNode } from '../../pd/pd-node.js'
 export interface GcWorkerPorts {
   readonly env: Env
   readonly node: PdNode
-  /** Called when there is work. The cleaner is closed when this member stops leading. */
+  /** Opens the client that resolves locks, when GC has work. It is closed when this member stops leading. */
   readonly openCleaner: () => LockCleaner
 }
 
@@ -76,7 +76,7 @@ export class GcWorker {
 export interface Cleared {
   /** How far the safe point may move; undefined when the locks could not be checked. */
   readonly safePoint: Ts | undefined
-  /** Why that is less than the target; empty when it is not. */
+  /** Why the safe point cannot reach its target; empty if it can. */
   readonly obstacle: string
 }
 

@@ -48,7 +48,7 @@ export class PdAssembly {
   readonly #closers = new Closers()
   #links: ReturnType<typeof createRaftLinks> | undefined
   readonly timings: RequestTimings
-  /** 0 until the member has an id. */
+  /** This member's id; 0 until it has one. */
   memberId = 0
   /** Set once it is certain that no other process is running as this member. */
   incarnation: number | undefined

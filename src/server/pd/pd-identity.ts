@@ -15,7 +15,7 @@ import type { LogStorage } from '../data/storage.js'
 export interface PdIdentity {
   readonly format: 1
   readonly name: string
-  /** 0 until the member has been given an id. Until then it takes no part and has promised nothing. */
+  /** The member's id; 0 until it has been given one. Until then it takes no part in Raft and has promised nothing. */
   readonly memberId: number
   /** The names of all members at this member's first start. */
   readonly members: readonly string[]
@@ -90,7 +90,7 @@ export class PdIdentityKeeper {
   }
 }
 
-/** Runs before the member writes a record or contacts another member. */
+/** Throws if a newer release wrote PD's saved state. It runs before the member writes a record or contacts another member. */
 function refuseNewerPdState(raftLog: RaftLog): void {
   const bytes = raftLog.state(pdRegionId, LogStateKind.Region)
   try {

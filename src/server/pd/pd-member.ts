@@ -112,7 +112,7 @@ export class PdProcess implements PdPageSource {
 
   get memberId(): number { return this.#assembly.memberId }
   get name(): string { return this.#options.settings.name }
-  /** The library of the peer port, which a sole member does not open. */
+  /** The WebSocket library of the peer port. A sole member does not open that port. */
   get sockets(): SocketLibraryStatus {
     const { join, connections } = this.#options.settings
     const hasPeerPort = join.length > 0 || membersOf(this.#options.settings).length > 1

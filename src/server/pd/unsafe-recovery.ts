@@ -19,7 +19,7 @@ export interface RecoveryOptions {
   readonly failed: readonly StoreId[]
   /** Whether the caller has aborted; checked between steps. */
   readonly isAborted?: () => boolean
-  /** Called immediately, in case the run is killed before it reports. */
+  /** Called as soon as a range is recovered, in case the run is killed before its final report. */
   readonly onRecovered?: (loss: RecoveredLoss) => void
 }
 
@@ -64,7 +64,7 @@ export class UnsafeRecovery {
 
   constructor(options: RecoveryOptions) { this.#options = options }
 
-  /** Changes nothing. @throws RecoveryRefusedError, PdUnavailableError */
+  /** Reports what recovery would do, without changing anything. @throws RecoveryRefusedError, PdUnavailableError */
   async plan(): Promise<RecoveryReport> {
     await this.#failedStores()
     return this.#report('planned', await this.#look())

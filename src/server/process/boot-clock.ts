@@ -5,7 +5,7 @@ import { busyClock } from './busy-clock.js'
 
 let loaded: Addon | undefined
 
-/** Loaded when a node starts, not on import: `karst ctl` imports server modules and must work without a compiler. */
+/** Loads the addon when a node starts, not on import: `karst ctl` imports server modules and must work without a compiler. */
 const addon = (): Addon => loaded ??= loadAddon() as Addon
 
 /** The clock of PD members and stores. Leases need CLOCK_BOOTTIME, which keeps counting while the machine is suspended. */

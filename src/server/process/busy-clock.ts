@@ -6,7 +6,7 @@ const idleShareMax = 0.005
 
 let isMeasured = false
 
-/** Call it in a process whose event loop serves one store. Stores that share a loop gain nothing by passing load to each other. */
+/** Enables measuring the event loop's busy time. Only for a process with one store: stores that share a loop cannot relieve each other. */
 export function measureBusyTime(): void { isMeasured = true }
 
 /**

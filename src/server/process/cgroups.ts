@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 
-/** Empty if this is not Linux, or this level of the hierarchy has no such file. */
+/** The text of a cgroup file; empty if this is not Linux, or this level of the hierarchy has no such file. */
 export function textOf(path: string): string {
   try {
     return readFileSync(path, 'latin1')

@@ -117,7 +117,7 @@ export class LogOutput {
     }, retryMs).unref()
   }
 
-  /** Standard error stays open. */
+  /** Closes the log file. Standard error stays open. */
   close(): void {
     if (!this.isFile) return
     clearTimeout(this.#timer)

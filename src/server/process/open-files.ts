@@ -36,7 +36,7 @@ const incomingMax = (filesMax: number): number => Math.floor(filesMax * (1 - tab
 export const grpcConnectionsMax = (filesMax: number | undefined): number =>
   Math.max(1, Math.min(grpcConnectionsCap, Math.floor(incomingMax(filesMax ?? Infinity) * grpcShare)))
 
-/** The connection limit for the HTTP server. `otherFiles` includes the smaller number. */
+/** The connection limit for the HTTP server. The descriptor reserve `otherFiles` covers the lower of its two values. */
 export const httpConnectionsMax = (filesMax: number | undefined): number => (filesMax ?? Infinity) >= 20_000 ? 512 : 64
 
 /** The configured limits, lowered to what the open-file limit allows. */

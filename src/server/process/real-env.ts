@@ -84,8 +84,8 @@ export class RealEnv implements Env {
   }
 
   /**
-   * Calls that deferred calls defer run in the same pass, once, because another poll would only delay them (e.g. the socket flush after a
-   * store's turn). Further ones wait for the next poll, and so do all after a long round, because no I/O is served during a pass.
+   * Runs the deferred calls, and then one more round for those that they defer (e.g. the socket flush after a store's turn), which an I/O
+   * poll would only delay. Later rounds, and any round after a long one, wait for the next poll, because no I/O is served meanwhile.
    */
   readonly #runDeferred = (): void => {
     this.#isRunning = true

@@ -15,7 +15,7 @@ export interface Runnable extends Reported {
 
 /** What SIGTERM and SIGHUP do, for a parent process that sends messages instead. */
 export interface NodeControls {
-  /** Does nothing if the node is already stopping. */
+  /** Stops the node, unless it is already stopping. */
   stop(reason: string, handOverMs?: number): void
   reload(): void
 }

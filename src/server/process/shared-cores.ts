@@ -5,17 +5,17 @@ import type { Addon } from '../../engine/native.js'
 /** Cumulative CPU times, in milliseconds. */
 export interface CpuTimes {
   readonly wallMs: number
-  /** The event loop's thread on a core, and runnable without one. */
+  /** How long the event loop's thread has run on a core (`runMs`), and has waited for one (`waitMs`). */
   readonly runMs: number
   readonly waitMs: number
-  /** All threads of the process. */
+  /** The CPU time of all threads of the process. */
   readonly processMs: number
 }
 
 const lookMs = 1_000
 /** Shares of the wall time from which the event loop counts as busy, and as waiting for a core. */
 const shareMin = { run: 0.15, wait: 0.1 }
-/** A shorter pause in the load changes nothing. */
+/** Cores stop counting as shared after this many consecutive checks without contention, so that a short pause in the load is ignored. */
 const quietLooksMin = 5
 
 /**

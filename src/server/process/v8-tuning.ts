@@ -9,7 +9,7 @@ const growingPercent = {
   pd: 50,
 } as const
 
-/** Affects the whole process. */
+/** Sets V8's heap growth factor for a store or for PD. Affects the whole process. */
 export function growHeapAs(role: keyof typeof growingPercent): void { setFlagsFromString(`--heap-growing-percent=${growingPercent[role]}`) }
 
 /** Keeps optimized code when a collection finds no instance of a short-lived class. For the whole process, on Node 20. */
@@ -33,7 +33,7 @@ const idleShareMax = 0.05
 /** Consecutive idle checks before shrinking. It discards optimized code and halves throughput for seconds, so short pauses are ignored. */
 const idleLooksMin = 18
 const grownBytesMin = 16 << 20
-/** Long enough for V8's memory reducer, which checks every 8 s whether to start. */
+/** For how many checks heap shrinking stays on: long enough for V8's memory reducer, which decides every 8 s whether to start. */
 const shrinkLooks = 6
 
 /** Calls `look` every `lookMs`, with whether the event loop was busy meanwhile. */

@@ -11,7 +11,7 @@ export interface ClockSource {
 const toleranceMs = 2_000
 /** A reading is off by at most half of its round trip. */
 const roundTripMsMax = 2_000
-/** Between two rounds of readings: usually, after a source was silent, and while clocks disagree or none has responded. */
+/** The pause between clock readings: `incomplete` after a source was silent, and `least` while clocks disagree or none has responded. */
 const pauseMs = { usual: 30_000, incomplete: 5_000, least: 1_000 } as const
 
 /**

@@ -7,7 +7,7 @@ import type { RpcHandler } from '../../transport/api.js'
 /** Serves `karst ctl compact`. */
 export const compactRange = (engine: Engine): RpcHandler<'CompactRange'> => ({ start, end, isPoll }, respond) => {
   if (end.length > 0 && compareBytes(start, end) >= 0) return respond(err({ kind: 'InvalidArgument', reason: 'the range is empty' }))
-  // Read first, so that the caller sees every failure of its own compactions as an increase.
+  // Read the failure count before compacting, so that the caller sees every failure of its own compactions as an increase.
   const { diskBytes, rangeCompactions: { pending, failed } = { pending: 0, failed: 0 } } = engine.stats()
   const families = isPoll ? [] : [Cf.Write, Cf.Default, Cf.Lock]
   if (families.every(cf => engine.compact(cf, start, end))) respond(ok({ pending: pending + families.length, failed, diskBytes }))

@@ -135,7 +135,7 @@ export class IdentityKeeper {
 
   /** The last incarnation that PD certainly accepted. */
   get confirmedIncarnation(): number | undefined { return this.#readRecord()?.lives?.[0] }
-  /** 0 if PD has never been rebuilt, as far as this store knows. */
+  /** The highest PD generation that this store has accepted; 0 if it knows of no rebuild of PD. */
   get pdGeneration(): number { return this.#readRecord()?.pdGeneration ?? 0 }
 
   /** Persists the generation. Await it before promising to reject older PDs. */

@@ -30,7 +30,10 @@ export class Placeholder {
 
   get isHeld(): boolean { return this.#heldBytes > 0 }
 
-  /** Called about once a second, and before anything is opened. @returns the free space, and how much of it is held back */
+  /**
+   * Deletes or creates the placeholder, depending on the free space. Called about once a second, and before anything is opened.
+   * @returns the free space, and how much of it is held back
+   */
   watch(space: DiskSpace): DiskSpace & { readonly heldBackBytes: number } {
     const { availableBytes } = space
     if (this.#heldBytes > 0 && availableBytes < this.#bytes / 2) {

@@ -123,7 +123,7 @@ export class RegionChecks {
     return Object.fromEntries([...this.#verdicts].map(([verdict, count]) => [`store_replicas_checked_total{verdict="${verdict}"}`, count]))
   }
 
-  /** Call it before the engine is closed. */
+  /** Releases the snapshots of running checks. Call it before the engine is closed. */
   close(): void { for (const pin of this.#reading) pin.release() }
 }
 

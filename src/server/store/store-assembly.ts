@@ -98,12 +98,12 @@ export class StoreAssembly {
   #links: ReturnType<typeof createRaftLinks> | undefined
   #checks: RegionChecks | undefined
   identity: StoreIdentity | undefined
-  /** Set once PD has accepted it. */
+  /** This process's incarnation, set once PD has accepted it. */
   incarnation: number | undefined
   /** The current PD client: first the one for joining, then one with this store's identity. */
   pd: PdClient | undefined
   adapter: StorePdAdapter | undefined
-  /** Set once the store has started. */
+  /** The running store; undefined until it has started. */
   store: StoreApi | undefined
   txns: Txns | undefined
   /** The stores from PD's latest heartbeat response. */

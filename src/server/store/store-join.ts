@@ -26,7 +26,7 @@ export interface JoinOptions {
   readonly registerAfter?: number
   /** A new store serves once PD knows this many stores. A replica created earlier would take the id meant for a late store. */
   readonly serveAfter?: number
-  /** Gets PD's stores before `metaOf` is used, and again when the cluster is known to be bootstrapped. */
+  /** Called with the stores that PD knows: before `metaOf` is used, and again when the cluster is known to be bootstrapped. */
   readonly prepare?: (stores: readonly StoreMeta[]) => Promise<void>
   /** Returns the Hello of the node at an address. Default: no probing. */
   readonly probeIdentity?: (address: string) => Promise<Hello | undefined>

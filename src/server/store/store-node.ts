@@ -65,7 +65,7 @@ export interface StoreNodeOptions {
   readonly failpoints?: readonly string[]
   /** The store's share of its node's cores. Default: all that the process may use. */
   readonly cores?: number | undefined
-  /** Set in a playground. */
+  /** The fault injector, which only a playground sets. */
   readonly faults?: StoreFaults | undefined
   /** The features to announce, for tests of mixed-version clusters. Default: all that this build supports. */
   readonly features?: bigint
@@ -95,7 +95,7 @@ export class StoreNode implements StorePageSource {
   readonly startedAtWallMs: number
   /** When the store started, on the monotonic clock, because the wall clock may step back. */
   readonly startedAtMs: number
-  /** Set once the status address listens. */
+  /** The store's status pages, set once the status address listens. */
   pages: StatusPages | undefined
   #state: NodeState = 'starting'
   #server: RpcServer | undefined
@@ -106,7 +106,7 @@ export class StoreNode implements StorePageSource {
   #assembly: StoreAssembly | undefined
   #space: ReturnType<NonNullable<StoreStorage['diskSpace']>> & { readonly atMs: number }
     = { atMs: Number.NEGATIVE_INFINITY, capacityBytes: 0, availableBytes: 0 }
-  /** Empty for a store without a node. */
+  /** The labels that name the store's node and disk; empty for a store outside `karst node`. */
   #nodeLabels: Labels = {}
   #starting: Promise<void> | undefined
   #stopping: Promise<void> | undefined
@@ -149,7 +149,7 @@ export class StoreNode implements StorePageSource {
   get config(): LiveConfig | undefined { return this.#options.config }
 
   get isServing(): boolean { return this.#state === 'serving' }
-  /** For `systemctl status`. */
+  /** The status line for `systemctl status`. */
   get statusLine(): string {
     if (this.#state === 'stopping') return 'stopping: transferring leaders, then closing the data'
     const store = this.store
@@ -286,7 +286,7 @@ export class StoreNode implements StorePageSource {
     this.#closers.add(() => { status.close() })
   }
 
-  /** Cached, because querying the file system can be slow. */
+  /** The disk's space. It is cached, because querying the file system can be slow. */
   #diskSpace(ask: NonNullable<StoreStorage['diskSpace']>): ReturnType<typeof ask> {
     const nowMs = this.env.clock.monotonicMs()
     if (nowMs - this.#space.atMs >= diskSpaceMs) this.#space = { atMs: nowMs, ...ask(this.#storesOnDisk()) }
@@ -299,7 +299,7 @@ export class StoreNode implements StorePageSource {
     return 1 + stores.filter(store => store.storeId !== this.storeId && store.labels[diskLabel] === disk).length
   }
 
-  /** Undefined early in the startup. */
+  /** What the store reports for rebuilding PD; undefined early in the startup. */
   #surveyed(): SurveyedStore | undefined {
     const [keeper, storage, assembly] = [this.#keeper, this.#storage, this.#assembly]
     if (keeper === undefined || storage === undefined || assembly?.pd === undefined) return undefined

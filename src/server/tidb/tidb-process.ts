@@ -82,7 +82,7 @@ export class TidbProcess {
     })
   }
 
-  /** Returns at once; see `ready`. */
+  /** Starts tidb-server without waiting until it accepts connections; see `ready`. */
   static async spawn(options: TidbOptions): Promise<TidbProcess> {
     const [port = 0, statusPort = 0] = await loopbackPorts(options.ports ?? [0, 0])
     return new TidbProcess(options, port, statusPort)

@@ -3,7 +3,7 @@ import type { Finding } from './history.js'
 /** One transaction's use of one list: what it read from others, and what it appended. */
 export interface ListUse {
   readonly txn: number
-  /** Undefined for a blind append, or if what it read is unknown. */
+  /** The elements that the transaction read; undefined for a blind append, or if they are unknown. */
   readonly read: readonly number[] | undefined
   readonly isLocking: boolean
   readonly appended: readonly number[]

@@ -7,7 +7,7 @@ export interface StoredVersion {
   readonly key: string
   readonly startTs: Ts
   readonly commitTs: Ts
-  /** Undefined for a delete. */
+  /** The committed value; undefined for a delete. */
   readonly value: string | undefined
 }
 

@@ -9,7 +9,7 @@ export interface RegisterLine {
   readonly time_ns?: string | number
 }
 
-/** null = absent. Values are compared by their JSON text. */
+/** A register's value, or null if the key is absent. Values are compared by their JSON text. */
 export type RegisterValue = string | null
 
 /**

@@ -200,7 +200,7 @@ class Search {
     }
   }
 
-  /** Known outcomes first, then unknown ones whose value an unplaced operation saw, then unseen writes. */
+  /** Orders the candidate writes: known outcomes first, then unknown ones whose value an unplaced operation saw, then unseen writes. */
   #ordered(minimal: readonly Item[]): Item[] {
     const known: Item[] = []
     const unknown: Item[] = []

@@ -17,7 +17,7 @@ export interface CheckedTxn {
   getForUpdate(key: string): Promise<string | undefined>
   put(key: string, value: string): void
   delete(key: string): void
-  /** Reports failures in the result. Rejects only because of a bug. */
+  /** Commits the transaction, and reports a failure in the result. Rejects only because of a bug. */
   commit(): Promise<Fate>
   /** Releases the transaction's locks. */
   rollback(): Promise<void>
@@ -30,7 +30,7 @@ export interface TxnOptions {
 }
 
 export interface TxnSource {
-  /** Rejects with the same errors as a read. */
+  /** Begins a transaction. Rejects with the same errors as a read. */
   begin(options: TxnOptions): Promise<CheckedTxn>
 }
 

@@ -35,7 +35,7 @@ class LibraryTxn implements CheckedTxn {
     return value && fromUtf8(value)
   }
 
-  /** Buffered, because the library throws on a write once it knows that its locks are lost, and only `commit` may report that. */
+  /** Writes are buffered here: the library throws on a write once it knows that its locks are lost, and only `commit` may report that. */
   readonly #writes = new Map<string, string | undefined>()
   put(key: string, value: string): void { this.#writes.set(key, value) }
   delete(key: string): void { this.#writes.set(key, undefined) }

@@ -3,15 +3,15 @@ import type { CheckedTxn, Fate, TxnOptions, TxnSource } from './api.js'
 
 /** Everything that a client saw of one transaction, for comparison with the stored versions. */
 export interface TxnRecord {
-  /** 0 if the client library failed before it had one. */
+  /** The start timestamp; 0 if the client library failed before it had one. */
   readonly startTs: Ts
   readonly mode: string
   /** The highest commit timestamp acknowledged to any client before this transaction began. */
   readonly floorTs: Ts
   readonly reads: { readonly key: string; readonly value: string | undefined; readonly isLocked: boolean }[]
-  /** Undefined for a delete. */
+  /** The written values by key; undefined for a delete. */
   readonly writes: Map<string, string | undefined>
-  /** Undefined if the client crashed or only read. */
+  /** The outcome of the commit; undefined if the client crashed or only read. */
   fate: Fate | undefined
 }
 

@@ -6,11 +6,11 @@ import type { Micro, TxnHistory, Workload } from './workloads.js'
 
 /** How the writers of a group use its keys. */
 const kinds = [
-  /** Each reads all keys and writes one, so two may miss each other. That is write skew, which snapshot isolation allows. */
+  /** Each writer reads all keys and writes one, so two may miss each other. That is write skew, which snapshot isolation allows. */
   'looking',
-  /** Each locks the keys that it reads, so none may miss another. */
+  /** Each writer locks the keys that it reads, so none may miss another's write. */
   'locking',
-  /** Each writes without reading. Two readers must not disagree about the order of the writes, which would be a long fork. */
+  /** Writers do not read. Two readers must not disagree about the order of the writes, which would be a long fork. */
   'blind',
 ] as const
 

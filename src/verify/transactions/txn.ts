@@ -26,7 +26,7 @@ interface PrewriteHow {
 
 /** A transaction that buffers its writes, and commits with 2PC, async commit or 1PC. */
 export class Txn implements CheckedTxn {
-  /** Undefined for a delete. */
+  /** The buffered writes by key; undefined for a delete. */
   readonly #writes = new Map<string, string | undefined>()
   /** The for-update timestamp of each locked key. */
   readonly #locked = new Map<string, Ts>()

@@ -13,7 +13,7 @@ class Stream implements Sender {
   readonly #waiting: Buffer[] = []
   #waitingBytes = 0
   #windowBytes = 0
-  /** What follows the waiting data. */
+  /** The socket event to pass on after the buffered data. */
   #last: 'end' | 'close' | undefined
   #unacknowledgedSinceMs: number | undefined
   #target: Socket | undefined

@@ -15,7 +15,7 @@ export type EtcdResult = Result<EtcdOutcome, EtcdFailure>
 
 export interface Lease {
   readonly ttlSeconds: number
-  /** Changes with each grant and renewal. */
+  /** The lease's version, which changes with each grant and renewal. */
   stamp: number
   /** The attached keys, as text. */
   readonly names: Set<string>

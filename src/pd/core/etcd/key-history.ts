@@ -50,7 +50,7 @@ export class KeyHistory {
   #liveKeys = 0
   #historyBytes = 0
   readonly #latest = new Map<string, Version>()
-  /** Sorted. A deleted key stays until its deletion is compacted. */
+  /** All keys, sorted. A deleted key stays until its deletion is compacted. */
   #names: string[] = []
   /** The versions that were written at `#compactRevision` or later, in the order of writing. */
   #events: Version[] = []

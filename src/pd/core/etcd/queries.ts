@@ -20,7 +20,7 @@ const compareOrders: Readonly<Record<number, Order>> = {
 }
 const absent: Fields = { value: emptyBytes, createRevision: 0n, modRevision: 0n, version: 0n, lease: 0n }
 
-/** Every key of the range must pass. An absent key has zeros, and no value that could pass. */
+/** Evaluates an etcd comparison, which every key of its range must pass. An absent key has zeros, and fails any comparison of values. */
 export function holds(history: KeyHistory, compare: Compare): boolean {
   const found = history.range(spanOf(compare))
   if (found.length === 0 && compare.target === CompareTarget.value) return false

@@ -8,14 +8,14 @@ export const etcdLimits = {
   /** The size limit of superseded versions and events. The oldest revisions are compacted to stay below it. */
   historyBytesMax: 3 << 20,
   versionOverheadBytes: 64,
-  /** All keys and values of one request; etcd's default. */
+  /** The size limit of all keys and values of one request; etcd's default. */
   requestBytesMax: 1536 << 10,
-  /** Comparisons, or operations of one branch; etcd's default. */
+  /** The most comparisons in a transaction, and the most operations in one branch; etcd's default. */
   txnListMax: 128,
-  /** Comparisons and operations of a transaction, nested ones included. */
+  /** The most comparisons and operations in a transaction, nested ones included. */
   txnOpsMax: 1_024,
   txnDepthMax: 16,
-  /** Keys that the ranges of one transaction span together. */
+  /** The most keys that the ranges of one transaction may span together. */
   txnKeysMax: 1 << 19,
   leasesMax: 10_000,
   leaseTtlSecondsMin: 2,
@@ -77,7 +77,7 @@ export interface Compare extends KeyRange {
   readonly lease: bigint
 }
 
-/** Exactly one field is set. */
+/** One operation of an etcd transaction. Exactly one field is set. */
 export interface RequestOp {
   readonly requestRange?: RangeRequest | undefined
   readonly requestPut?: PutRequest | undefined

@@ -7,7 +7,7 @@ import type { HeatHistory } from './heat-history.js'
 
 export interface HeatWindow {
   readonly measure: Measure
-  /** start < end, as text (key-text.ts). */
+  /** The key range, as text (key-text.ts), with start < end. */
   readonly start: string
   readonly end: string
   /** The start of the time range, at most an hour before its end. */

@@ -41,7 +41,7 @@ class OpenStep {
 export interface HeatSource {
   readonly tree: () => RegionTree
   readonly storeCount: () => number
-  /** The clock of timestamps. */
+  /** Reads the TSO clock. */
   readonly nowMs: () => number
 }
 
@@ -52,7 +52,7 @@ export interface HeatSource {
 export class HeatRecorder {
   readonly #source: HeatSource
   readonly #sinceMs: number
-  /** Indexed by their start time. */
+  /** The time steps that still accept reports, by start time. */
   readonly #open = new Map<number, OpenStep>()
   #openFromMs: number
   readonly #lastReports = new Map<StoreId, { readonly id: string; readonly atMs: number }>()

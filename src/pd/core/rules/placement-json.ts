@@ -241,5 +241,5 @@ export function parsePlacement(text: string): Result<readonly PlacementChange[],
   return err(`${mistakes.slice(0, mistakesShownMax).join('; ')}${more}`)
 }
 
-/** Identifies the JSON of all rules. It is never 0. */
+/** A checksum of the JSON of all placement rules. It is never 0. */
 export const placementDigest = (text: string): number => crc32c(utf8(text)) || 1

@@ -28,7 +28,7 @@ export class PlacementState {
   static readonly empty = new PlacementState(new Map(), new Map(), false)
 
   private constructor(
-    /** Indexed by group and id. */
+    /** The rules, indexed by group and id. */
     readonly rules: ReadonlyMap<string, PlacementRule>,
     readonly groups: ReadonlyMap<string, RuleGroup>,
     readonly isDefaultRemoved: boolean,

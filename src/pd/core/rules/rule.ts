@@ -44,11 +44,11 @@ export interface RuleGroup {
 export const ruleLimits = {
   rulesMax: 10_000,
   groupsMax: 1_024,
-  /** The rules that cover one key, including overridden ones. */
+  /** The most rules that may cover one key, including overridden ones. */
   rulesPerKeyMax: 64,
   /** The encoded size of all rules in PD's state. */
   stateBytesMax: 2 << 20,
-  /** The total count of all rules that apply to one key. */
+  /** The most replicas that the rules of one key may require together. */
   replicasMax: 32,
   votersMax: 15,
   constraintsMax: 32,

@@ -12,7 +12,7 @@ import type { Round, Scheduler } from './round.js'
 import { meanOf } from './store-sums.js'
 import type { StoreSums } from './store-sums.js'
 
-/** Requests are load on the leader, and written bytes on every replica. */
+/** The kinds of load. Requests count on the leader's store, and written bytes on the store of every replica. */
 type Load = 'requests' | 'writtenBytes'
 
 /** The least load per second that counts. A store with less is never hot, however idle the others are. */

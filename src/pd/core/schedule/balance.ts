@@ -1,4 +1,4 @@
-/** balance-leader and balance-region. */
+/** The balance-leader and balance-region schedulers, which even out leader counts and data size across stores. */
 import type { RegionRecord } from '../region-record.js'
 import { weightOf } from '../store-regions.js'
 import { heatGuard, isLoaded } from './balance-hot.js'
@@ -95,7 +95,10 @@ export function balanceLeader(): Scheduler {
   }
 }
 
-/** 1 up to high-space-ratio, then rising steeply. Disks of any size fill equally at first, and reach the low-space threshold together. */
+/**
+ * The factor by which disk usage raises a store's score: 1 up to high-space-ratio, then rising steeply.
+ * Disks of any size thus fill equally at first, and reach the low-space threshold together.
+ */
 function spaceFactor(round: Round, store: StoreSums, added: number): number {
   const { highSpaceRatio, lowSpaceRatio } = round.cluster.config
   const { capacityBytes, availableBytes } = spaceAfter(round, store, added)

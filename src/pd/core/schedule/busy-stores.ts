@@ -25,7 +25,7 @@ export interface Report {
 }
 
 interface Kept extends Report {
-  /** When the first of the reports that this one replaced arrived. */
+  /** The start of this report's time slot. A report that arrives within `settleMs` of that replaces this one. */
   readonly slotAtMs: number
   readonly versions: readonly (readonly [RegionId, number | undefined])[]
 }

@@ -6,7 +6,7 @@ const texts = { leader: 'its leader changed', replica: 'its replicas changed', s
 
 /** Keeps balancers away from recently changed regions: the change may have been deliberate, and their statistics have not settled. */
 export class Cooldowns {
-  /** Each map is in order of time. */
+  /** When each region last changed, by kind of change. Each map is in order of time. */
   readonly #changedAtMs: Record<Change, Map<RegionId, number>> =
     { leader: new Map(), replica: new Map(), split: new Map(), failure: new Map() }
 

@@ -8,7 +8,7 @@ export interface Decision {
   readonly scheduler: string
   readonly atMs: number
   readonly text: string
-  /** 0 if nothing was moved. */
+  /** The region that was moved; 0 if none was. */
   readonly regionId: RegionId | 0
   readonly storeIds: readonly StoreId[]
   readonly rejected: readonly Rejection[]

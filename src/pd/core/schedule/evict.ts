@@ -1,4 +1,4 @@
-/** evict-leader, evict-slow-store and evict-stopping-store; and their opposite, grant-leader. None of them waits for a cooldown. */
+/** The schedulers evict-leader, evict-slow-store, evict-stopping-store and grant-leader. None of them waits for a cooldown. */
 import type { StoreId } from '../../../common/ids.js'
 import { planOf } from '../operator-steps.js'
 import { leaderPenalties, rulesOf } from '../placement.js'
@@ -9,7 +9,7 @@ import { transferStep } from './moves.js'
 import type { Round, Scheduler } from './round.js'
 import type { StoreSums } from './store-sums.js'
 
-/** Concurrent transfers per store. */
+/** The most concurrent leader transfers per store. */
 const batchMax = 128
 
 /** @param idleText  the verdict while `storesOf` returns no store */

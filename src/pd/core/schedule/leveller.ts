@@ -189,7 +189,7 @@ export class Leveller implements Scheduler {
   }
 }
 
-/** Sorts in place. */
+/** Sorts stores in place, lowest score first. */
 const ascending = (stores: StoreSums[], measure: Measure): StoreSums[] =>
   stores.sort((left, right) => measure.score(left, 0) - measure.score(right, 0))
 

@@ -30,7 +30,10 @@ export interface LoadMove {
 }
 
 export interface LoadPlan {
-  /** If there are any, there are no moves: they are planned again for the parts. The first share stays with the leader. */
+  /**
+   * The regions to split, with the load share of each part. The first part stays with the leader.
+   * A plan with splits has no moves, because those are planned again for the parts.
+   */
   readonly splits: ReadonlyMap<RegionId, readonly number[]>
   /** Each region's moves, in order. */
   readonly moves: ReadonlyMap<RegionId, readonly LoadMove[]>

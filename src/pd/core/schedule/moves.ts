@@ -21,7 +21,7 @@ export interface Move {
   delay(round: Round, store: StoreSums, way: 'add' | 'remove'): string | undefined
   regionRefusal(round: Round, region: RegionRecord): string | undefined
   refusal(round: Round, region: RegionRecord, from: StoreSums, to: StoreSums): string | undefined
-  /** Call it after all checks have passed. @returns undefined if no peer id is available */
+  /** Builds the move's operator. Call it after all checks have passed. @returns undefined if no peer id is available */
   plan(round: Round, region: RegionRecord, from: StoreSums, to: StoreSums): OperatorPlan | undefined
 }
 

@@ -43,7 +43,7 @@ export interface Cluster {
   readonly isPreparing: (store: StoreId) => boolean
   /** True if a live store has recently confirmed that it leads the region. */
   readonly isLed: (region: RegionRecord) => boolean
-  /** Returns undefined while more ids are being allocated. */
+  /** Takes an id for a new peer. Returns undefined while more ids are being allocated. */
   readonly takeId: () => number | undefined
   /** @returns the plan, or why the two regions cannot merge */
   readonly mergePlan: (source: RegionRecord, target: RegionRecord) => OperatorPlan | string
@@ -95,7 +95,7 @@ export class Round {
   /** The number of replicas that schedulers are moving. */
   get moving(): number { return this.#moving }
 
-  /** Returns different regions on each call, round-robin. */
+  /** Samples a store's regions round-robin, so that each call returns different ones. */
   sample({ storeId }: StoreSums, part: Part, count: number): readonly RegionRecord[] {
     const { tree } = this.cluster
     return tree.byStore.next(storeId, part, count).flatMap(id => tree.byId(id) ?? [])

@@ -7,9 +7,9 @@ import type { SchedulingChange } from './scheduling-state.js'
 const slowScore = 100
 /** Hysteresis: a score between this and `slowScore` does not change a store's status. */
 const wellScore = 50
-/** A store is slow when its latency is this many times the median of the other nodes … */
+/** A store is slow when its latency is this many times the median of the other nodes. */
 const slowFactor = 4
-/** … in every report for this long. */
+/** A store counts as slow only once all its reports for this long have been slow. */
 const confirmMs = 2_500
 
 type SlowVerdict = Extract<SchedulingChange, { kind: 'slow' | 'recovered' }>
@@ -54,7 +54,7 @@ export class SlowStores {
     return median === undefined ? 0 : ms / Math.max(slowMsMin[of], slowFactor * median)
   }
 
-  /** 1 to 100, or 0 if unknown. */
+  /** The store's slow score: 1 to 100, or 0 if unknown. */
   scoreOf(store: StoreId): number { return this.#paces.get(store)?.score ?? 0 }
   isSlow(store: StoreId): boolean { return this.scoreOf(store) === slowScore }
 

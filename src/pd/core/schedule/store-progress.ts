@@ -7,7 +7,7 @@ import type { StoreSums } from './store-sums.js'
 
 export type NodeState = 'preparing' | 'serving' | 'removing' | 'removed'
 
-/** Fractions of the mean weight. A store that receives replicas while below the first is `preparing` until it exceeds the second. */
+/** Fractions of the mean store size. A store that receives replicas while below `emptyShare` is `preparing` until above `filledShare`. */
 const emptyShare = 0.5
 const filledShare = 0.97
 /** Speed is averaged over this window. A store that receives nothing for this long is as full as the rules and its disk allow. */
@@ -16,7 +16,7 @@ const sampleMs = 1_000
 
 interface Course {
   readonly state: 'preparing' | 'removing'
-  /** The total, in bytes, as counted by `weightOf`. */
+  /** The total bytes to fill or drain, as counted by `weightOf`. */
   total: number
   left: number
   activeAtMs: number
@@ -43,7 +43,7 @@ export class StoreProgresses {
     return { percent: total === 0 ? 100 : Math.floor(1_000 * (1 - left / total)) / 10, secondsLeft }
   }
 
-  /** Call it only when PD knows all regions. */
+  /** Updates the progress of each store. Call it only when PD knows all regions. */
   observe(round: Round): void {
     const mean = meanOf(round.serving, store => store.weight)
     for (const store of round.stores.values()) {

@@ -27,10 +27,10 @@ const even: StoreWeights = { leader: 1, region: 1 }
 export class Tuning {
   #settings: Readonly<Record<string, Setting>> = {}
   readonly weights = new Map<StoreId, StoreWeights>()
-  /** Keyed by scheduler name. */
+  /** When each timed pause ends, by scheduler name. */
   readonly pausedUntilMs = new Map<string, number>()
 
-  /** These override each member's configuration. Every change creates a new object, so callers can compare by identity. */
+  /** Run-time overrides of each member's configuration. Every change creates a new object, so callers can compare by identity. */
   get settings(): Readonly<Record<string, Setting>> { return this.#settings }
   get isEmpty(): boolean { return Object.keys(this.#settings).length + this.weights.size + this.pausedUntilMs.size === 0 }
 

@@ -27,7 +27,10 @@ export const status: Handler = ({ tree, leader }) => {
   return { is_initialized: tree.size > 1 || voters >= leader.placement.rules.at('').voters, replication_status: '' }
 }
 
-/** 0 if a store has not reported one. It is rounded down to a millisecond, so that parsing it as a double cannot round it up. */
+/**
+ * The cluster's minimum resolved timestamp; 0 if a store has not reported one.
+ * It is rounded down to a millisecond, so that parsing it as a double cannot round it up.
+ */
 function resolvedTs({ leader: { liveness }, tree, node }: Call): Ts {
   // Stores without leaders are ignored. A dead store's last report counts until other stores lead its regions.
   const resolvedMs = node.server.liveStores().filter(({ storeId }) => tree.countsOf(storeId).leaders > 0)

@@ -145,7 +145,7 @@ export const set: Handler = async call => {
   const { logLevel = null } = settings
   if (logLevel !== null && logLevel !== call.leader.config.logLevel && call.host.setLogLevel === undefined) throw embedded()
   const next = configWith(call, settings)
-  // These two are saved together, so that they are consistent on every member, whatever its file says.
+  // Save the location labels and the isolation level together, so that they are consistent on every member, whatever its file says.
   const { locationLabels, isolationLevel } = next
   const pair = [settings['locationLabels'], settings['isolationLevel']]
   if (pair.some(one => one !== undefined) && pair.some(one => one !== null)) Object.assign(settings, { locationLabels, isolationLevel })

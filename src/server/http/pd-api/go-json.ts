@@ -5,7 +5,7 @@ import { randomUUID } from 'node:crypto'
 const mark = randomUUID()
 const marked = new RegExp(`"${mark}(\\d+)"`, 'g')
 
-/** Indented, because pd-ctl prints it unchanged. A bigint becomes a number with all its digits: cluster ids and timestamps are uint64. */
+/** Formats JSON, indented because pd-ctl prints it unchanged. A bigint becomes an exact number: cluster ids and timestamps are uint64. */
 export const goJson = (value: unknown): string =>
   JSON.stringify(value ?? null, (_name, one: unknown) => typeof one === 'bigint' ? `${mark}${one}` : one, 2).replace(marked, '$1')
 

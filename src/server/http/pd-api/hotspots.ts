@@ -15,7 +15,7 @@ interface Hot {
   readonly queries: number
 }
 
-/** The limit per response, divided evenly among the stores. */
+/** The most hot regions in one response, divided evenly among the stores. */
 const hotRegionsMax = 512
 
 /** A store's hottest regions, busiest first. */

@@ -7,7 +7,7 @@ import type { Call } from './call.js'
 import { mibOf } from './go-json.js'
 import type { KeyRange } from './keys.js'
 
-/** Either limit is a millisecond or two of work. */
+/** Limits on the regions and response bytes per event-loop iteration. Each amounts to a millisecond or two of work. */
 const regionsPerSlice = 1_024
 const pieceBytesSoft = 96 << 10
 
@@ -41,7 +41,7 @@ function slice(call: Call, { start, end }: KeyRange, visit: (region: RegionRecor
   return last?.end || undefined
 }
 
-/** Covers every key. A region that merges during the walk may overlap one that was already visited. */
+/** Visits the regions of a range without skipping a key. A region that merges during the walk may overlap one that was already visited. */
 export async function walk(call: Call, range: KeyRange, visit: (region: RegionRecord) => void): Promise<void> {
   for (let start: string | undefined = range.start; start !== undefined; await call.turn()) {
     start = slice(call, { start, end: range.end }, region => {

@@ -18,7 +18,7 @@ import * as stores from './stores.js'
 
 export interface Route {
   readonly method: 'GET' | 'POST' | 'PATCH' | 'DELETE'
-  /** Relative to /pd/api/v1/. `{name}` matches one segment. The first matching route is used. */
+  /** The route's path, relative to /pd/api/v1/. `{name}` matches one segment. The first matching route is used. */
   readonly path: string
   readonly handler: Handler
   /** `admin` routes change something, and need loopback or an equivalent trust (`checkChange` in api.ts). */
