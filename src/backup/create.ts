@@ -26,7 +26,7 @@ export interface CreateOptions extends WorkOptions {
   /** How long GC keeps the versions that the next incremental backup needs. 0: it does not. */
   readonly holdMs: number
   readonly karstVersion: string
-  /** Whether stores may write the files. If not, all rows pass through the command, and stores get neither the location nor its credentials. */
+  /** Whether stores may write the files. If not, all rows pass through the command, and stores get no location or credentials. */
   readonly isDirect?: boolean
 }
 

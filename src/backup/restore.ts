@@ -32,7 +32,7 @@ export interface RestoreOptions extends WorkOptions {
   readonly name?: string | undefined
   /** Also restore placement rules and etcd keys. */
   readonly withMetadata: boolean
-  /** Whether stores may read the files. If not, all rows pass through the command, and stores get neither the location nor its credentials. */
+  /** Whether stores may read the files. If not, all rows pass through the command, and stores get no location or credentials. */
   readonly isDirect?: boolean
   /** Reports the progress of comparing the target with the backup. `onProgress` reports that of writing. */
   readonly onCompareProgress?: WorkOptions['onProgress']
