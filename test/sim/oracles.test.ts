@@ -178,6 +178,16 @@ t.test('promises', async t => {
   ]) breaks(t, 'persisted before promised', () => { say(fields) })
 })
 
+t.test('a lease lasts no longer than the last response allows, on the slowest clock', async t => {
+  for (const type of [MessageType.HeartbeatResponse, MessageType.AppendResponse]) {
+    const leases = new LeaseWatch(500)
+    leases.onSent('b', region, message({ type, from: 2, to: 1, term: 4 }), 1_000)
+    leases.onSent('b', region, message({ type, from: 2, to: 3, term: 5 }), 1_400)
+    t.doesNotThrow(() => { leases.checkExpiry('a', region, 1, 1_526) })
+    breaks(t, 'a lease expires on time', () => { leases.checkExpiry('a', region, 1, 1_527) })
+  }
+})
+
 t.test('leases', async t => {
   const watch = (): LeaseWatch => new LeaseWatch(500)
   const answer = message({ type: MessageType.HeartbeatResponse, from: 2, to: 1, term: 4 })

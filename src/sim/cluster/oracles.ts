@@ -240,6 +240,10 @@ export class ClusterOracles {
     if (hasChanged) this.#checkMembers(info, before.confVer)
     const isSteady = before !== undefined && before.isLeader && before.boot === seen.boot && before.term === term
       && before.confVer === seen.confVer
+    // A sole voter renews its lease without responses, and a peer that has changed since the last check may have been one meanwhile.
+    const nowMs = this.view.nowMs()
+    if (!isSteady || info.region.peers.length - votersOf(info, 'learner').length === 1) this.leases.onGrant(regionId, info.peerId, nowMs)
+    if (info.leaseValid) this.leases.checkExpiry(node.name, regionId, info.peerId, nowMs)
     if (!isLeader || !isSteady || committed === before.committed) return
     const entryTerm = disk.log.term(regionId, committed as never)
     if (entryTerm === undefined) return

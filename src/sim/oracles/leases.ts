@@ -4,6 +4,8 @@ import { MessageType } from '../../raft/types.js'
 import { OracleFailure } from '../failure.js'
 
 const file = 'sim/oracles/leases.ts'
+/** The slowest monotonic clock that leases have to tolerate. */
+const clockRateMin = 0.95
 
 /** A peer that may consider itself the region's leader. */
 export interface LeaseClaim {
@@ -18,6 +20,8 @@ interface RegionVoices {
   readonly heard: Map<number, { readonly term: number; readonly leader: number; readonly atMs: number }>
   /** `peer:term` of transfer targets. They bypass the vote guard, and their leader has given up its lease. */
   readonly chosen: Set<string>
+  /** leader → the latest time at which its lease can have started */
+  readonly grantedAtMs: Map<number, number>
 }
 
 /**
@@ -26,6 +30,7 @@ interface RegionVoices {
  *   restarts and term changes.
  * - No peer is elected while another may still serve lease reads. This follows from the first rule, but catches cases in which
  *   that one cannot be observed.
+ * - A lease expires on time. CheckQuorum usually deposes a leader before the next election, which would hide a lease that is too long.
  */
 export class LeaseWatch {
   readonly #regions = new Map<number, RegionVoices>()
@@ -34,12 +39,13 @@ export class LeaseWatch {
 
   #of(regionId: number): RegionVoices {
     let region = this.#regions.get(regionId)
-    if (region === undefined) this.#regions.set(regionId, region = { heard: new Map(), chosen: new Set() })
+    if (region === undefined) this.#regions.set(regionId, region = { heard: new Map(), chosen: new Set(), grantedAtMs: new Map() })
     return region
   }
 
   onSent(node: string, regionId: number, message: Message, nowMs: number): void {
     const { type, from, to, term } = message
+    if (type === MessageType.HeartbeatResponse || type === MessageType.AppendResponse) this.onGrant(regionId, to, nowMs)
     if (type === MessageType.HeartbeatResponse) {
       this.#of(regionId).heard.set(from, { term, leader: to, atMs: nowMs })
     } else if (type === MessageType.Vote) {
@@ -58,6 +64,17 @@ export class LeaseWatch {
     throw new OracleFailure('nobody votes while a leader may read by its answer', file,
       `region ${regionId}: peer ${voter} (${node}) votes for ${candidate} in term ${term}, ` +
       `${Math.round(nowMs - last.atMs)} ms after it answered peer ${last.leader}, leader of term ${last.term}`, [regionId])
+  }
+
+  /** Records that a leader may have renewed its lease at this time, or earlier. */
+  onGrant(regionId: number, leader: number, nowMs: number): void { this.#of(regionId).grantedAtMs.set(leader, nowMs) }
+
+  /** Checks a leader that would serve a read from its lease now. */
+  checkExpiry(node: string, regionId: number, leader: number, nowMs: number): void {
+    const ageMs = nowMs - (this.#of(regionId).grantedAtMs.get(leader) ?? -Infinity)
+    if (ageMs * clockRateMin < this.leaseMs) return
+    throw new OracleFailure('a lease expires on time', file, `region ${regionId}: peer ${leader} (${node}) may read by its lease ` +
+      `of ${this.leaseMs} ms, ${Math.round(ageMs)} ms after the last response was sent to it`, [regionId])
   }
 
   /** @param leaderTerm  the highest term in which a leader has been seen */
