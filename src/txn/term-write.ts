@@ -31,7 +31,7 @@ export interface Decided {
 export interface WriteEnds {
   /** Called once, when the write is visible or can no longer be applied. Later commands on its keys see its outcome. */
   readonly free: () => void
-  /** Receives the result for the client, before or after `free`. */
+  /** Receives the result for the client, before or after the write's latches are released. */
   readonly done: (written: Result<unknown, ServerError>) => void
 }
 

@@ -13,7 +13,7 @@ export interface S3Options {
   readonly prefix: string
   /** The URL of a server other than AWS. */
   readonly endpoint: string | undefined
-  /** Whether that server's buckets are addressed by path. Default: true. */
+  /** Whether the buckets of a custom endpoint are addressed by path. Default: true. */
   readonly isPathStyle?: boolean
   /** The AWS region. Default: us-east-1, unless the credential chain is used and its profile or instance has a region. */
   readonly region: string | undefined

@@ -59,7 +59,7 @@ export class MetadataStore {
     }
   }
 
-  /** @param value  undefined deletes @returns false: the key did not have the value `expected` */
+  /** Compare-and-swap. @param value  undefined deletes the key @returns false if the key did not have the value `expected` */
   async swapEtcd(key: Uint8Array, expected: Uint8Array | undefined, value: Uint8Array | undefined): Promise<boolean> {
     if (value !== undefined) return (await this.#raw.compareAndSwap(etcdKey(key), expected, value)).swapped
     return expected === undefined || (await this.#raw.compareAndDelete(etcdKey(key), expected)).swapped

@@ -76,7 +76,7 @@ function ignoresCase({ type, args }: Call): boolean {
   return id < 0 ? collationOf(id).characterKey !== undefined : [28, 33, 45, 192, 224, 255].includes(id)
 }
 
-/** @param kinds  the text and the pattern come first, and the match type last; integers are passed on as signed numbers */
+/** Defines a REGEXP function. @param kinds  of its arguments: text and pattern first, match type last. Integers are read as signed. */
 function searching<Result extends Kind>(
   kinds: readonly Kind[], countMin: number, result: Result,
   compute: (context: Context, search: () => Search, text: Bytes, ...rest: never[]) => Values[Result] | null,
