@@ -13,7 +13,7 @@ import { packageRoot } from './package-root.mjs'
 const folder = 'dist/src/cli/bundle'
 const outdir = join(packageRoot, folder)
 /** A script cannot require these, which are ES modules. */
-const bundledPackages = ['murmur-hash', 'toml-eslint-parser']
+const bundledPackages = ['toml-eslint-parser']
 
 /**
  * Replaces what only an ES module has with the parameters that the loader passes. Worker threads are started from paths relative to a

@@ -6,7 +6,6 @@ import type { Duration } from '../types/duration.js'
 import { PlanError } from '../types/errors.js'
 import { kindOf } from '../types/field-type.js'
 import type { FieldType } from '../types/field-type.js'
-import { arrayOf } from '../types/values.js'
 import type { Bytes } from '../types/values.js'
 import type { ColumnsRequest, IndexRequest } from './analyze-request.js'
 import { randomNumbers } from './collector.js'
@@ -15,7 +14,8 @@ import { encodeColumn, keyDatumWriter, nullDatum, storedDatumWriter } from './da
 import { Heaviest } from './heaviest.js'
 import { Histogram } from './histogram.js'
 import { KeyStatistics } from './index-statistics.js'
-import { CmSketch, FmSketch, hashOf } from './sketches.js'
+import { hashOf } from './murmur3.js'
+import { CmSketch, FmSketch } from './sketches.js'
 
 /** The bytes that TiDB hashes when it looks a value up in a count-min sketch. */
 function sampleWriter(type: FieldType): ValueWriter {
@@ -41,16 +41,16 @@ function columnCollector(
           nullCount++
           continue
         }
-        const hash = hashOf(arrayOf(datum))
+        const hash = hashOf(datum)
         fm.add(hash)
         cm?.add(hash)
-        samples.add(random(), [datum])
+        samples.add(random(), datum)
         count++
         bytes += datum.length - 1
       }
     },
     write(out) {
-      for (const { values } of samples.items()) out.bytes(1, values[0]!)
+      for (const { value } of samples.items()) out.bytes(1, value)
       out.int(2, nullCount).int(3, count).message(4, sketch => fm.write(sketch)).int(6, bytes)
       if (cm !== undefined) out.message(5, sketch => cm.write(sketch))
     },

@@ -1,7 +1,7 @@
 import type { HeldValues } from '../executors/held-values.js'
 import type { Bytes } from '../types/values.js'
 
-export interface Weighted { readonly weight: number; readonly values: readonly Bytes[] }
+export interface Weighted { readonly weight: number; readonly value: Bytes }
 
 /** Keeps the items with the largest weights. With random weights, that is a uniform sample. */
 export class Heaviest {
@@ -12,9 +12,9 @@ export class Heaviest {
 
   accepts(weight: number): boolean { return weight > this.#weightMin && this.countMax > 0 }
 
-  add(weight: number, values: readonly Bytes[]): void {
+  add(weight: number, value: Bytes): void {
     if (!this.accepts(weight)) return
-    if (this.#items.push({ weight, values: values.map(value => this.held.hold(value)) }) >= 2 * this.countMax) this.#trim()
+    if (this.#items.push({ weight, value: this.held.hold(value) }) >= 2 * this.countMax) this.#trim()
   }
 
   /** The kept items in insertion order, from which TiDB estimates how a column correlates with the row order. */
@@ -30,7 +30,7 @@ export class Heaviest {
     this.#weightMin = sorted[this.countMax - 1]!.weight
     for (const item of this.#items.splice(0)) {
       if (!dropped.has(item)) this.#items.push(item)
-      else for (const value of item.values) this.held.drop(value)
+      else this.held.drop(item.value)
     }
   }
 }

@@ -8,7 +8,8 @@ import type { Collector } from './collector.js'
 import { keyDatumEnd } from './datums.js'
 import { Heaviest } from './heaviest.js'
 import { Histogram } from './histogram.js'
-import { CmSketch, FmSketch, hashOf } from './sketches.js'
+import { hashOf } from './murmur3.js'
+import { CmSketch, FmSketch } from './sketches.js'
 
 /** The statistics of keys that arrive in order. */
 export class KeyStatistics {
@@ -34,20 +35,20 @@ export class KeyStatistics {
     for (let column = 0; column < this.request.columnCount; column++) {
       end = keyDatumEnd(bytes, end)
       // Every prefix is counted, for conditions on the leading columns.
-      this.#cm?.add(hashOf(bytes.subarray(0, end)))
+      this.#cm?.add(hashOf(datums, end))
     }
     const value = datums.slice(0, end)
     this.#histogram.add(value)
     if (value !== this.#current) {
       this.#endRun()
       this.#current = value
-      this.#fm.add(hashOf(bytes.subarray(0, end)))
+      this.#fm.add(hashOf(datums, end))
     }
     this.#repeats++
   }
 
   #endRun(): void {
-    if (this.#repeats > 0) this.#frequent.add(this.#repeats, [this.#current])
+    if (this.#repeats > 0) this.#frequent.add(this.#repeats, this.#current)
     this.#repeats = 0
   }
 
@@ -55,7 +56,7 @@ export class KeyStatistics {
   write(out: MessageWriter): void {
     this.#endRun()
     const cm = this.#cm
-    for (const { weight, values: [value = ''] } of this.#frequent.items()) cm?.extract(value, hashOf(arrayOf(value)), weight)
+    for (const { weight, value } of this.#frequent.items()) cm?.extract(value, hashOf(value), weight)
     out.message(1, histogram => this.#histogram.write(histogram))
     if (cm !== undefined) out.message(2, sketch => cm.write(sketch))
     out.message(3, collector => collector.message(4, sketch => this.#fm.write(sketch)))

@@ -1,20 +1,34 @@
 import type { Rows } from '../executors/executor.js'
 import type { Scan } from '../plan/scan.js'
+import { ByteWriter } from '../tipb/byte-writer.js'
 import type { ValueWriter } from '../tipb/datum-writer.js'
 import type { MessageWriter } from '../tipb/message-writer.js'
 import { collationOf } from '../types/collation.js'
 import { kindOf } from '../types/field-type.js'
-import { arrayOf } from '../types/values.js'
 import type { Bytes } from '../types/values.js'
 import type { ColumnsRequest } from './analyze-request.js'
 import { randomNumbers } from './collector.js'
 import type { Collector, Resources } from './collector.js'
 import { encodeColumn, nullDatum, storedDatumWriter } from './datums.js'
 import { Heaviest } from './heaviest.js'
-import { FmSketch, hashOf } from './sketches.js'
+import { hashOf } from './murmur3.js'
+import { FmSketch } from './sketches.js'
 
 /** Exact totals and a sketch over all rows, for one column or one group of columns. */
 interface Totals { readonly offsets: readonly number[]; readonly sketch: FmSketch; nullCount: number; bytes: number }
+
+/** Encodes a `tipb.RowSample`, overwriting `out`. One string for a row takes a fraction of the memory of one for each value. */
+function encodeSample(out: ByteWriter, columns: readonly (readonly Bytes[])[], row: number, weight: number): Bytes {
+  out.length = 0
+  for (const column of columns) {
+    out.byte(1 << 3 | 2)
+    out.varint(column[row]!.length)
+    out.bytes(column[row]!)
+  }
+  out.byte(2 << 3)
+  out.varint(Math.floor(weight))
+  return out.buffer.toString('latin1', 0, out.length)
+}
 
 /** ANALYZE version 2: a sample of whole rows, from which TiDB builds the histograms. */
 export class RowSampleCollector implements Collector {
@@ -61,14 +75,16 @@ export class RowSampleCollector implements Collector {
           value += hashed[offset]![row]!
         }
         if (offsets.length === 1 && datums[offsets[0]!]![row] === nullDatum) totals.nullCount++
-        else if (value !== previous) totals.sketch.add(hashOf(arrayOf(previous = value)))
+        else if (value !== previous) totals.sketch.add(hashOf(previous = value))
       }
     }
     const { sampleSize, sampleRate } = this.request
+    const out = new ByteWriter(host.allocate)
     for (let row = 0; row < count; row++) {
       const draw = this.#random()
       const weight = sampleSize > 0 ? draw * 2 ** 53 : 0
-      if (sampleSize > 0 ? this.#samples.accepts(weight) : draw < sampleRate) this.#samples.add(weight, datums.map(column => column[row]!))
+      const isSampled = sampleSize > 0 ? this.#samples.accepts(weight) : draw < sampleRate
+      if (isSampled) this.#samples.add(weight, encodeSample(out, datums, row, weight))
     }
     this.#rowCount += count
   }
@@ -76,9 +92,7 @@ export class RowSampleCollector implements Collector {
   /** Writes a `tipb.AnalyzeColumnsResp` with its `row_collector`. */
   write(out: MessageWriter): void {
     out.message(3, collector => {
-      for (const { weight, values } of this.#samples.items()) {
-        collector.message(1, sample => values.reduce((row, value) => row.bytes(1, value), sample).int(2, weight))
-      }
+      for (const { value } of this.#samples.items()) collector.bytes(1, value)
       collector.ints(2, this.#totals.map(({ nullCount }) => nullCount)).int(3, this.#rowCount)
       for (const { sketch } of this.#totals) collector.message(4, message => sketch.write(message))
       collector.ints(5, this.#totals.map(({ bytes }) => bytes))

@@ -1,11 +1,7 @@
-import { hash128x64 } from 'murmur-hash'
 import type { HeldValues } from '../executors/held-values.js'
 import type { MessageWriter } from '../tipb/message-writer.js'
 import type { Bytes } from '../types/values.js'
-
-/** MurmurHash3's two 64-bit halves as 32 hexadecimal digits. TiDB looks values up in the sketches, so the hash must be the same. */
-export type Hash = string
-export const hashOf = (bytes: Uint8Array): Hash => hash128x64(bytes) as string
+import type { Hash } from './murmur3.js'
 
 /** Flajolet-Martin sketch: estimates the number of distinct values from the hashes that end in enough zero bits. */
 export class FmSketch {
@@ -16,8 +12,8 @@ export class FmSketch {
   constructor(readonly sizeMax: number, readonly held: HeldValues) {}
 
   add(hash: Hash): void {
-    if ((parseInt(hash.slice(8, 16), 16) & this.#mask) !== 0) return
-    this.#hashes.add(BigInt(`0x${hash.slice(0, 16)}`))
+    if ((hash.first.low & this.#mask) !== 0) return
+    this.#hashes.add(hash.first.value)
     if (this.#hashes.size > this.#sizeAccounted) {
       this.#sizeAccounted++
       this.held.add(48)
@@ -48,8 +44,8 @@ export class CmSketch {
   }
 
   add(hash: Hash, count = 1): void {
-    const [step, width] = [BigInt(`0x${hash.slice(16)}`), BigInt(this.width)]
-    for (let row = 0, bits = BigInt(`0x${hash.slice(0, 16)}`); row < this.depth; row++, bits = BigInt.asUintN(64, bits + step)) {
+    const [step, width] = [hash.second.value, BigInt(this.width)]
+    for (let row = 0, bits = hash.first.value; row < this.depth; row++, bits = BigInt.asUintN(64, bits + step)) {
       this.#counters[row * this.width + Number(bits % width)]! += count
     }
   }

@@ -1,6 +1,8 @@
+import { createHash } from 'node:crypto'
+import { hash128x64 } from 'murmur-hash'
 import t from 'tap'
 import { AnalyzeType } from '../../../src/coprocessor/statistics/analyze.js'
-import { hashOf } from '../../../src/coprocessor/statistics/sketches.js'
+import { hashOf } from '../../../src/coprocessor/statistics/murmur3.js'
 import { MessageWriter } from '../../../src/coprocessor/tipb/message-writer.js'
 import { RequestType } from '../../../src/coprocessor/tipb/request.js'
 import { types } from '../evaluate.js'
@@ -22,7 +24,26 @@ const sample = (rows: readonly Row[], size: number, rate = 0): Fields => analyze
 const distinctOf = (sketch: Fields): number => (sketch.int(1)! + 1) * sketch.ints(2).length
 
 t.test('the hash is MurmurHash3 x64 128', t => {
-  t.equal(hashOf(Buffer.from('The quick brown fox jumps over the lazy dog')), 'e34bbc7bbc071b6c7a433ca9c49a9347')
+  const hex = (text: string, length?: number): string => {
+    const { first, second } = hashOf(text, length)
+    return (first.value << 64n | second.value).toString(16).padStart(32, '0')
+  }
+  t.equal(hex('The quick brown fox jumps over the lazy dog'), 'e34bbc7bbc071b6c7a433ca9c49a9347')
+  const inputs = [0, 0x80, 0xff, ...Array.from({ length: 30 }, (_, seed) => createHash('sha512').update(String(seed)).digest())]
+  for (const bytes of inputs.map(fill => Buffer.alloc(64, fill))) {
+    t.same([...bytes.keys()].filter(length => hex(bytes.toString('latin1'), length) !== hash128x64(bytes.subarray(0, length))), [])
+  }
+  t.end()
+})
+
+t.test('a sample of wide rows takes little more memory than its encoding', t => {
+  const columns = new MessageWriter().int(2, 5_000).int(3, 1_000)
+  writeColumns(columns, 4, new Array(40).fill(types.int))
+  const request = new MessageWriter().int(1, AnalyzeType.fullSampling).bytes(6, columns.finish()).finish()
+  const { data } = run(RequestType.analyze, request, new ArraySource(new Array(5_000).fill(new Array(40).fill(7))), { memoryBytesMax: 4 << 20 })
+  const samples = new Fields(data).message(3).messages(1)
+  t.equal(samples.length, 5_000)
+  t.same(samples[4_999]!.bytes(1).map(datum => datum.toString('hex')), new Array(40).fill('038000000000000007'))
   t.end()
 })
 
