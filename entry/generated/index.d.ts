@@ -40,7 +40,7 @@ interface LogBatch {
 }
 /** The log's disk usage. */
 interface LogSpace {
-    /** All its files, including preallocated space and spare segments. */
+    /** The size of all log files, including preallocated space and spare segments. */
     readonly diskBytes: number;
     /** Entries, HardStates and state records that are still needed, as they are on disk. */
     readonly liveBytes: number;
@@ -172,7 +172,7 @@ interface ClusterOptions {
     };
 }
 interface ClusterStore {
-    /** 0 until the store has joined the cluster. */
+    /** The store's id; 0 until it has joined the cluster. */
     readonly storeId: number;
     readonly address: string;
     readonly statusAddress: string;
@@ -187,7 +187,7 @@ interface ClientSettings {
     readonly timeoutMs?: number;
     readonly readFrom?: ReadFrom;
     readonly labels?: Labels;
-    /** Default: the nodes' certificate, if the cluster has TLS. */
+    /** The client's TLS files. Default: the nodes' certificate, if the cluster has TLS. */
     readonly tls?: TlsOptions;
 }
 /** A cluster that runs in this process. Stores and PD members are selected by their index, from 0. */

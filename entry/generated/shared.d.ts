@@ -68,7 +68,7 @@ type Priority = 'low' | 'normal' | 'high';
 type ReadFrom = 'leader' | 'follower' | 'nearest';
 
 /** The role that each route needs under TLS: one table for the binary protocol, gRPC and HTTP. docs/security.md summarises it. */
-/** In ascending order: each role includes the ones before it. */
+/** The roles in ascending order: each includes the ones before it. */
 declare const roles: readonly ["read-only", "read-write", "admin"];
 type Role = (typeof roles)[number];
 interface Denial {
@@ -88,7 +88,7 @@ declare class Identity {
     barrierDenial(ttlMs: number): string | undefined;
     /** Gives each non-admin certificate its own namespace of GC barriers, so that it cannot move or drop another service's barrier. */
     barrierOwner(owner: string): string;
-    /** The client for which this one forwards a call. It never has a higher role. */
+    /** The identity for a forwarded call: the original client's if the forwarder is an admin, and otherwise the forwarder's own. */
     actingFor(commonName: string, role: Role): Identity;
 }
 
@@ -154,7 +154,7 @@ interface Listener$1 {
 }
 interface Connection {
     readonly remote: string;
-    /** Accepted over loopback, from a program that is neither a browser nor a proxy. */
+    /** Whether the connection came over loopback, from a program that is neither a browser nor a proxy. */
     readonly isLocal?: boolean;
     /** Accepted over TLS: the client's certificate. */
     readonly identity?: Identity | undefined;
@@ -429,7 +429,7 @@ declare class RequestTrace {
     readonly spentMs: number[];
     /** When the current stage began, in monotonic time. Initialized as a number so that V8 updates it in place. */
     sinceMs: number;
-    /** See `skipTo`. */
+    /** The total of deliberate delays (`skipTo`), which do not count as the request's latency. */
     skippedMs: number;
     constructor(clock: Clock, arrivedAtMs: number);
     get stage(): Stage;
@@ -441,7 +441,7 @@ declare class RequestTrace {
     skipTo(stage: Stage, nowMs: number): void;
     addBlocks(count?: number): void;
     end(nowMs: number): void;
-    /** Call it after `end`. */
+    /** Returns the request's time per stage. Call it after `end`. */
     waterfall(versionsSkipped: number): Waterfall;
 }
 
@@ -490,7 +490,7 @@ interface Member {
     readonly clientUrls: readonly string[];
     readonly peerUrls: readonly string[];
     readonly isLeader: boolean;
-    /** voter, learner, awaited or leaving. Older versions omit it. */
+    /** The member's role: voter, learner, awaited or leaving. Older versions omit it. */
     readonly role?: string | undefined;
     /** The available member with the highest priority leads. Absent: 0. */
     readonly leaderPriority?: number | undefined;
@@ -951,20 +951,20 @@ interface SchedulerStatus {
     readonly name: string;
     readonly isPaused: boolean;
     readonly operators: number;
-    /** The result of its last run. */
+    /** The result of the scheduler's last run. */
     readonly verdict: string;
 }
 /** The progress of a store that is being filled or drained. */
 interface StoreProgress {
     readonly percent: number;
-    /** Negative if unknown, because nothing has moved recently. */
+    /** The estimated time left. Negative if unknown, because nothing has moved recently. */
     readonly secondsLeft: number;
 }
 interface StoreStatus {
     readonly storeId: StoreId;
-    /** preparing, serving, removing or removed */
+    /** The store's state: preparing, serving, removing or removed. */
     readonly state: string;
-    /** up, unheard, disconnected or down */
+    /** The store's liveness: up, unheard, disconnected or down. */
     readonly liveness: string;
     readonly leaders: number;
     readonly regions: number;
@@ -987,7 +987,7 @@ interface SchedulingStatus {
     readonly stores: readonly StoreStatus[];
 }
 interface SchedulingRequest {
-    /** add, remove, pause, resume or limit */
+    /** The action to take: add, remove, pause, resume or limit. */
     readonly action: string;
     /** The scheduler's name, such as `balance-leader`, `evict-leader-4` or `scatter-range-orders`. pause and resume also accept `all`. */
     readonly scheduler: string;
@@ -1006,7 +1006,7 @@ interface OperatorRecord {
     readonly reason: string;
     readonly steps: readonly string[];
     readonly stepsDone: number;
-    /** waiting or running; once finished: done, void, late, replaced or refused */
+    /** The operator's status: waiting or running; once finished: done, void, late, replaced or refused. */
     readonly status: string;
     /** Why it is waiting or was refused, if known. */
     readonly detail: string;
@@ -1042,7 +1042,7 @@ interface Nothing {
 interface ScheduleRequests {
     GetScheduling: Nothing;
     ChangeScheduling: SchedulingRequest;
-    /** An empty list means all regions. */
+    /** Lists the operators of these regions. An empty list means all regions. */
     GetOperators: {
         readonly regionIds: readonly RegionId[];
     };
@@ -1141,7 +1141,7 @@ type S3Field = 'bucket' | 'prefix' | 'endpoint' | 'region' | 'accessKey' | 'secr
 interface ExportRange {
     readonly context: RequestContext;
     readonly isRaw: boolean;
-    /** Clipped to the region. */
+    /** The range to export, which the store clips to the region. */
     readonly start: Uint8Array;
     readonly end: Uint8Array;
     readonly ts: Ts;
@@ -1301,9 +1301,9 @@ interface PrewriteRequest extends PrewriteTxn {
     readonly tryOnePc: boolean;
     readonly txnSource: bigint;
 }
-/** If both are 0, the transaction continues as a plain two-phase commit, whatever the request asked for. */
+/** A prewrite's result. If both timestamps are 0, the transaction uses plain two-phase commit, whatever the request asked for. */
 interface PrewriteResult {
-    /** For async commit: once all keys are prewritten, the transaction is committed at the greatest of these. */
+    /** For async commit: once all keys are prewritten, the commit timestamp is the greatest `minCommitTs` of all prewrite results. */
     readonly minCommitTs: Ts;
     /** The transaction is committed at this timestamp. */
     readonly onePcCommitTs: Ts;
@@ -1345,7 +1345,7 @@ interface PessimisticRollbackRequest {
     /** The client's keys. If it names none, the keys that a LockScan with this startTs and forUpdateTsMax has found. */
     readonly keys: readonly Uint8Array[];
     readonly startTs: Ts;
-    /** Locks of later statements are kept. */
+    /** Pessimistic locks with a higher forUpdateTs belong to later statements, and are kept. */
     readonly forUpdateTs: Ts;
 }
 interface BatchRollbackRequest {
@@ -1355,14 +1355,14 @@ interface BatchRollbackRequest {
 interface CleanupRequest {
     readonly key: Uint8Array;
     readonly startTs: Ts;
-    /** The lock is kept if it has not expired by then; 0: it is removed regardless of its TTL. */
+    /** The time for the TTL check: an unexpired lock is kept. 0: the lock is removed regardless of its TTL. */
     readonly currentTs: Ts;
 }
 interface TxnHeartBeatRequest {
     readonly primary: Uint8Array;
     readonly startTs: Ts;
     readonly adviseLockTtl: bigint;
-    /** Lets readers pass the locks of a transaction that flushes. 0: unchanged. */
+    /** Raises the minCommitTs of a flushed primary lock, so that older reads can ignore the transaction's locks. 0: unchanged. */
     readonly minCommitTs: Ts;
 }
 interface CheckTxnStatusRequest {
@@ -1385,7 +1385,7 @@ interface CheckTxnStatusRequest {
     readonly verifyIsPrimary: boolean;
 }
 type CheckTxnAction = 'NoAction' | 'TTLExpireRollback' | 'LockNotExistRollback' | 'MinCommitTSPushed' | 'TTLExpirePessimisticRollback' | 'LockNotExistDoNothing';
-/** Alive if lockTtl > 0, else committed if commitTs > 0, else rolled back unless the action is `LockNotExistDoNothing`. */
+/** A transaction is alive if lockTtl > 0, else committed if commitTs > 0, else rolled back unless the action is `LockNotExistDoNothing`. */
 interface TxnStatus {
     readonly action: CheckTxnAction;
     readonly lockTtl: bigint;
@@ -1431,13 +1431,13 @@ interface TxnFate$1 {
 interface LockedKeyAnswer {
     readonly exists: boolean;
     readonly value: Uint8Array | undefined;
-    /** 0 if there was no newer version. */
+    /** Fair locking: the commit timestamp of the newer version despite which the key was locked; 0 if there was none. */
     readonly lockedWithConflictTs: Ts;
 }
 /** A read that a follower or learner serves, as reported to the leader. */
 interface ReplicaRead {
     readonly at: ReadAt$1;
-    /** Engine keys. For a range: its start and end, which may be empty. */
+    /** The engine keys that are read. For a range: its start and its end, which may be empty. */
     readonly keys: readonly Uint8Array[];
     readonly isRange: boolean;
 }
@@ -1485,7 +1485,7 @@ interface TxnRequests {
     KvPessimisticLock: InRegion & AcquirePessimisticLockRequest & Pick<WaitForEntry, 'tag'> & {
         readonly waitMs: number;
     };
-    /** Without keys: all pessimistic locks of the transaction in this region. */
+    /** Releases pessimistic locks. Without keys: all that the transaction has in this region. */
     KvPessimisticRollback: InRegion & PessimisticRollbackRequest;
     KvTxnHeartBeat: InRegion & TxnHeartBeatRequest;
     KvCheckTxnStatus: InRegion & CheckTxnStatusRequest;
@@ -1493,14 +1493,14 @@ interface TxnRequests {
     KvCommit: InRegion & CommitRequest;
     KvCleanup: InRegion & CleanupRequest;
     KvBatchRollback: InRegion & BatchRollbackRequest;
-    /** The bounds are engine keys. */
+    /** Scans the locks in [start, end) of engine keys. */
     KvScanLock: InRegion & {
         readonly start: Uint8Array;
         readonly end: Uint8Array;
         readonly maxTs: Ts;
         readonly locksMax: number;
     };
-    /** Without keys: all locks of these transactions in this region. */
+    /** Commits or rolls back the locks of these transactions. Without keys: all of their locks in this region. */
     KvResolveLock: InRegion & {
         readonly fates: readonly TxnFate$1[];
         readonly keys: readonly Uint8Array[];
@@ -1518,8 +1518,8 @@ interface TxnRequests {
         readonly startTs: Ts;
     };
     /**
-     * Only the gateway in the store's process sets the optional fields. With `latestTs` it continues at older records. With `span`, a
-     * range of engine keys, it gets the commit records of all keys in that range instead.
+     * Returns a key's MVCC records. Only the gateway in the store's process sets the optional fields: `latestTs` continues at older records,
+     * and `span`, a range of engine keys, returns the commit records of all keys in that range instead.
      */
     KvInspect: InRegion & {
         readonly key: Uint8Array;
@@ -1618,7 +1618,7 @@ interface TxnResponses {
     KvDeleteRange: {
         readonly kind?: undefined;
     };
-    /** A deleted key has an empty value. */
+    /** The transaction's flushed writes. A deleted key has an empty value. */
     KvBufferGet: {
         readonly rows: PackedRows; /** Keys examined. */
         readonly keysRead: number;
@@ -1671,7 +1671,7 @@ interface TxnResponses {
 
 interface ReplicaVerdict {
     readonly storeId: StoreId;
-    /** equal, differs, unreadable or skipped */
+    /** The replica's result in a consistency check: equal, differs, unreadable or skipped. */
     readonly verdict: string;
     readonly detail: string;
 }
@@ -1814,9 +1814,9 @@ interface Empty {
 interface RawCasRequest {
     readonly context: RequestContext;
     readonly key: Uint8Array;
-    /** undefined: the key must not exist (put-if-absent). */
+    /** The value that the key must have. If undefined, the key must not exist (put-if-absent). */
     readonly expected: Uint8Array | undefined;
-    /** undefined: delete the key if it matches (compare-and-delete). */
+    /** The new value. If undefined, a matching key is deleted (compare-and-delete). */
     readonly value: Uint8Array | undefined;
     readonly ttlSeconds: number;
 }
@@ -1855,7 +1855,7 @@ interface HoldingLock {
 /** What a store has measured on the connections that it dialled to another store. Bytes count from the start of its process. */
 interface PeerLink {
     readonly storeId: StoreId;
-    /** The lowest of the latest samples. 0: not measured yet. */
+    /** The round-trip time: the lowest of the latest samples. 0: not measured yet. */
     readonly rttMs: number;
     /** The bytes sent, after compression. */
     readonly sentBytes: number;
@@ -1968,7 +1968,7 @@ interface RegionRoute {
 }
 interface StoreHealth {
     readonly storeId: StoreId;
-    /** up, unheard, disconnected or down */
+    /** The store's liveness: up, unheard, disconnected or down. */
     readonly liveness: string;
     readonly silentMs: number;
     readonly isLowSpace: boolean;
@@ -2104,7 +2104,7 @@ interface Requests extends TxnRequests, BulkRequests, MemberRequests, Maintenanc
     ListPeers: {
         readonly regionId: RegionId;
     };
-    /** slowWithinMs 0: the last hour. */
+    /** Returns a store's request latencies and slow requests. `slowWithinMs` 0 means the last hour. */
     StoreVitals: {
         readonly slowMax: number;
         readonly slowWithinMs: number;
@@ -2190,12 +2190,12 @@ interface Requests extends TxnRequests, BulkRequests, MemberRequests, Maintenanc
         readonly resetsAge?: boolean | undefined;
     };
     GetPlacement: Empty;
-    /** JSON in PD's format (pd/core/rules/placement-json.ts). */
+    /** Sets the placement rules, given as JSON in PD's format (pd/core/rules/placement-json.ts). */
     SetPlacement: {
         readonly rules: string;
     };
     CheckPlacement: Empty;
-    /** An empty value removes a label. */
+    /** Sets labels of a store. An empty value removes the label. */
     SetStoreLabels: {
         readonly storeId: StoreId;
         readonly labels: Readonly<Record<string, string>>;
@@ -2406,7 +2406,7 @@ interface GcBarrierRequest {
     /** A reason that is shown to operators who check what holds back garbage collection. */
     readonly reason: string;
 }
-/** What a client knows about its way to PD. */
+/** What a client knows about its network path to the PD leader. */
 interface PdPath {
     /** The round-trip time to the leader; undefined until it has been measured. */
     readonly roundTripMs: number | undefined;
@@ -2420,7 +2420,7 @@ interface PdPath {
  * back-off until the deadline. Methods reject with PdUnavailableError, or with PdRefusedError if PD rejects the request.
  */
 interface PdClient {
-    /** 0n until PD first responds. */
+    /** The cluster id; 0n until PD first responds. */
     readonly clusterId: bigint;
     readonly path?: PdPath;
     getMembers(): Promise<readonly Member[]>;
@@ -2539,7 +2539,7 @@ declare class Route {
     isCurrent: boolean;
     /** The number of consecutive attempts that found no leader. */
     misses: number;
-    /** When its replicas were last fetched to look for a nearer one. */
+    /** When the region's replicas were last fetched to look for a nearer one. */
     reviewedAtMs: number;
     constructor(region: Region, leader: PeerRef | undefined);
     get leader(): PeerRef | undefined;
@@ -2865,7 +2865,7 @@ declare class Router {
     find(place: Place): Route | undefined;
     /** Looks in the cache, then queries PD until the deadline. @throws KarstError */
     locate(place: Place, settings: CallSettings): Promise<Route>;
-    /** Ends early when the signal aborts or the client is closed. The caller's next step reports that. */
+    /** Sleeps for `ms`, or until the signal aborts or the client is closed. The caller's next step reports the interruption. */
     sleep(ms: number, signal: AbortSignal | undefined): Promise<void>;
     /** @returns undefined if `work` has not resolved within `timeoutMs` */
     orTimeout<T>(work: Promise<T>, timeoutMs: number): Promise<T | undefined>;
@@ -2888,7 +2888,7 @@ interface Explained<T> {
 }
 
 interface ScanShape {
-    /** Wire keys. Both bounds are set. */
+    /** The scan's bounds, as wire keys. Neither is open. */
     readonly start: Uint8Array;
     readonly end: Uint8Array;
     readonly rowsMax: number;
@@ -3181,7 +3181,7 @@ interface TxnParts {
     readonly router: Router;
     readonly pd: PdClient;
     readonly aborts: AbortWatch;
-    /** Stores obtain timestamps even where that saves no time. */
+    /** Makes stores fetch timestamps from PD for the client even where that saves no time. */
     readonly prefersStoreTimestamps?: boolean | undefined;
 }
 /** Sends transactional requests to the regions of their keys, within a deadline. */
@@ -3230,7 +3230,7 @@ declare class TxnCalls {
 
 /** The callbacks of the transaction that owns the locks. */
 interface LockUser {
-    /** undefined while an operation is running. */
+    /** When the transaction became idle; undefined while an operation is running. */
     idleSinceMs(): number | undefined;
     readonly idleMsMax: number;
     /** Another transaction rolled this one back. */
@@ -3299,7 +3299,7 @@ interface OwnWrite {
 }
 
 interface PageRange {
-    /** Engine keys; `end` is never empty. */
+    /** The range's bounds, as engine keys. `end` is never empty. */
     readonly start: Uint8Array;
     readonly end: Uint8Array;
     readonly isReverse: boolean;
@@ -3343,7 +3343,7 @@ declare class SnapshotReads implements Passes {
     pages(range: PageRange, deadline: () => Deadline, first?: Page): AsyncGenerator<Row[], void, undefined>;
     /** The settings of a read that another module sends. */
     reading(deadline: Deadline): CallSettings;
-    /** Handles the locks that such a read met. Send it again afterwards, with a new `readAt`. */
+    /** Resolves the locks that blocked a read sent by another module. Resend the read afterwards, with a new `readAt`. */
     pass(errors: readonly KeyError[], deadline: Deadline, backoff: Backoff): Promise<void>;
     readAt(): ReadAt;
 }
@@ -3383,7 +3383,7 @@ interface SnapshotOptions {
  */
 declare class Snapshot {
     #private;
-    /** @param ts  undefined: the time of the first read */
+    /** @param ts  the snapshot's timestamp; if undefined, the first read chooses it */
     constructor(context: TxnContext, ts: Ts | undefined, options?: SnapshotOptions);
     static accessOf(snapshot: Snapshot): ReadAccess;
     /** The snapshot's timestamp. If none was passed, it is undefined until the first read. */
@@ -3624,7 +3624,7 @@ declare class WatchBarrier {
     constructor(env: Env, pd: PdClient);
     /** Resolves when PD has the current state, or cannot be reached. undefined: no request is in flight. */
     get updating(): Promise<void> | undefined;
-    /** @param ts  the watch has delivered everything up to here */
+    /** Records that a watch has delivered all changes up to `ts`, and lowers the GC barrier to it if needed. */
     hold(watch: object, ts: Ts): void;
     release(watch: object): void;
 }
@@ -3697,7 +3697,7 @@ declare class Listener {
     end(error: Error): void;
     /** Drops the batches that are waiting. */
     clear(): void;
-    /** @returns undefined: nothing yet */
+    /** Takes the next queued batch. With none queued, returns the error, 'behind' if a batch was missed, or else undefined. */
     poll(): Batch | Error | 'behind' | undefined;
 }
 

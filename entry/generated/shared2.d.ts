@@ -19,7 +19,7 @@ interface TlsOptions {
 interface Connection {
     readonly client: KarstClient;
     readonly pd: PdClient;
-    /** One channel per address, closed with the connection. */
+    /** Returns the channel to an address. There is one per address, and it is closed with the connection. */
     channel(address: string): RpcChannel;
     /** Closes the connection. Idempotent. */
     close(): void;
@@ -138,7 +138,7 @@ interface IndexDefinition<Name extends string = string> {
 interface TableDefinition<Columns extends ColumnSpecs = ColumnSpecs, Key extends keyof Columns = keyof Columns> {
     readonly name: string;
     readonly columns: Columns;
-    /** Rows are stored in this order. */
+    /** The columns of the primary key, by which stored rows are ordered. */
     readonly primaryKey: readonly Key[];
     readonly indexes?: Readonly<Record<string, IndexDefinition<keyof Columns & string>>>;
 }
@@ -178,7 +178,7 @@ declare const tableLimits: {
     readonly indexesMax: 64;
     readonly keyColumnsMax: 16;
     readonly nameLengthMax: 255;
-    /** Values and operators in one expression. */
+    /** The most values and operators in one expression. */
     readonly expressionSizeMax: 20000;
     readonly expressionDepthMax: 500;
 };
@@ -273,7 +273,7 @@ declare class KeyOrder {
     readonly isHandle: boolean;
     constructor({ id, primaryKey }: Schema, index?: Index | undefined);
     get name(): string;
-    /** @param cell  not null if the key is a handle */
+    /** Encodes one column of the key. @param cell  must not be null if the key is an integer handle */
     part(column: Column, cell: Cell): string;
     keyOf(cellOf: (column: Column) => Cell): string;
     /** @returns undefined if the index is not unique, or if a value is null */
@@ -290,7 +290,7 @@ interface SortKey {
     readonly descending: boolean;
 }
 interface Aggregation {
-    /** The statement's fields are the group keys. The result has those, and then these. */
+    /** The aggregates, by name. In the result they follow the group keys, which are the statement's fields. */
     readonly aggregates: ReadonlyMap<string, Aggregate<unknown>>;
     /** The sort keys, each identified by its offset in the result. */
     readonly orderBy: readonly {
@@ -302,9 +302,9 @@ interface Aggregation {
 interface Statement {
     readonly layout: Layout;
     readonly fields: ReadonlyMap<string, Term>;
-    /** All must be true. */
+    /** The filter conditions, all of which a row must satisfy. */
     readonly conditions: readonly Term[];
-    /** Empty with an aggregation. */
+    /** The sort keys. Empty if there is an aggregation, which has its own. */
     readonly orderBy: readonly SortKey[];
     readonly limit: number;
     readonly aggregation?: Aggregation;
