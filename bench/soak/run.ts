@@ -59,13 +59,13 @@ class Soak {
     const { port } = await this.tidb.ready()
     const tpcc = new Tpcc(port, this.options.warehouses, signal)
     await tpcc.load()
-    await querySql(port, `analyze table ${tpccTables.join()}`)
+    await querySql(port, `analyze table ${tpccTables.join()}`, signal)
     const startedMs = Date.now()
     await this.#load(tpcc, threads)
     await this.#checkGc(startedMs)
     const wrong = await tpcc.check()
     if (wrong !== undefined) throw new BenchError(`the consistency check: ${wrong}`)
-    await querySql(port, `admin check table ${tpccTables.join()}`)
+    await querySql(port, `admin check table ${tpccTables.join()}`, signal)
     this.#notes.push('TPC-C\'s consistency conditions hold, and ADMIN CHECK TABLE passes.')
   }
 

@@ -6,7 +6,7 @@ import { BenchError } from '../harness/figures.js'
 import { describe, machineFacts } from '../harness/machine.js'
 import type { BenchOptions } from '../harness/options.js'
 import { Progress } from '../harness/progress.js'
-import type { Measurement } from '../harness/report.js'
+import { asTable, type Measurement } from '../harness/report.js'
 import type { RunContext } from '../harness/run-context.js'
 import { unsplit } from '../harness/run.js'
 import { printSection } from '../harness/section.js'
@@ -115,7 +115,11 @@ class Trial {
     await comparison.run().finally(() => { progress.close() })
     const { measurements, notes } = comparison
     this.measurements.push(...measurements)
-    this.outcomes.push(...inFlights.flatMap(inFlight => outcomeOf(row.title, measurements.filter(one => one.inFlight === inFlight)) ?? []))
+    const outcomes = inFlights.flatMap(inFlight => outcomeOf(row.title, measurements.filter(one => one.inFlight === inFlight)) ?? [])
+    this.outcomes.push(...outcomes)
+    // A forced exit skips the final report, so each row is also printed as it finishes.
+    const { heads, rows, left } = tableOf(outcomes)
+    if (rows.length > 0) process.stderr.write(`${asTable(heads, rows, left)}\n`)
     this.problems.push(...notes, ...measurements.filter(one => one.failed > 0)
       .map(one => `${row.name} ×${one.inFlight}, ${one.system}: ${one.failed} failed in round ${one.round}: ${one.firstError}`))
     for (const side of row.client === 'go-tpc' ? systems as readonly SqlSide[] : []) {

@@ -81,9 +81,9 @@ export class SqlSide extends Side {
   protected async load(cell: Cell, settings: RunSettings): Promise<void> {
     const { port } = await this.tidb.ready()
     // An automatic ANALYZE would run during some rounds and not others.
-    await querySql(port, 'set global tidb_enable_auto_analyze = off')
+    await querySql(port, 'set global tidb_enable_auto_analyze = off', settings.signal)
     await (isTpcc(cell) ? this.tpcc.load() : loadSysbench(port, settings))
-    await querySql(port, `analyze table ${isTpcc(cell) ? tpccTables.join() : 'test.sbtest1'}`)
+    await querySql(port, `analyze table ${isTpcc(cell) ? tpccTables.join() : 'test.sbtest1'}`, settings.signal)
   }
 
   override async stop(): Promise<void> {
