@@ -24,6 +24,7 @@ import { startCluster } from '../../src/server/cluster.js'
 import type { Cluster } from '../../src/server/cluster.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import { karst } from '../cli/kit.js'
+import { isLong } from '../long.js'
 import { checksumOf, onCluster } from './kit.js'
 
 const [source, target] = [await startCluster({ stores: 1 }), await startCluster({ stores: 1 })]
@@ -103,6 +104,17 @@ await t.test('a full backup restores every kind of data at its timestamp', async
   t.same([await pageAfter(''), await pageAfter(largeEtcdKeys.at(-1)!)], [largeEtcdKeys, ['resource_group/settings/batch']])
   await t.rejects(restore(at('main')), { code: 'TargetNotEmpty' })
 })
+
+// The tests below copy all data a dozen times, and none of them is about size. They continue from a base without the large values.
+if (!isLong) {
+  await client.transact(txn => { for (let index = 0; index < 3; index++) txn.delete(`large${index}`) })
+  const rows = PackedRows.of(largeEtcdKeys.map(text => ({ key: utf8(text), value: utf8('v') })))
+  for (const cluster of [source, target]) await onCluster(cluster, link => link.callPd('PdIngest', { afterTs: 1n as Ts, rows }))
+  for (const owner of await barriers()) await client.pd.dropGcBarrier(owner)
+  rmSync(join(root, 'main'), { recursive: true })
+  await create(at('main'), { holdMs: 600_000 })
+  await client.transact(txn => { txn.put(name(0), 'later still') })
+}
 
 await t.test('incremental backups carry puts and deletes, and the latest raw data', async t => {
   await t.rejects(create(at('none'), { isIncremental: true }), { code: 'BaseUnusable' })
