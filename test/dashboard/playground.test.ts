@@ -48,10 +48,11 @@ t.test('a store has one fault at a time, and is started once however often that 
 t.test('an in-memory demo shows in top, refuses faults from remote clients, and stops on request', async t => {
   const demo = serve(t, ['playground', '--demo', '--in-memory', '--json', '--pd-port', '0'])
   const url = (await demo.line).dashboard as string
-  await t.resolves(waitFor('load on the keys of the demo', patienceMs, async () => {
-    const { hottest } = JSON.parse((await karst(['top', '--json', '--status-addr', url])).out) as Overview
-    return hottest.find(one => one.start.text.startsWith('demo/') && one.reads > 0)
-  }, 1_000))
+  const untilLoad = (overview: () => Promise<unknown>): Promise<unknown> => waitFor('load on the keys of the demo', patienceMs, async () =>
+    (await overview() as Overview).hottest.find(one => one.start.text.startsWith('demo/') && one.reads > 0), 500)
+  // Each run of top costs a process, so it starts when there is something to show.
+  await untilLoad(async () => await (await fetch(`${url}dashboard/api/overview`)).json())
+  await t.resolves(untilLoad(async () => JSON.parse((await karst(['top', '--json', '--status-addr', url])).out) as unknown))
   const press = async (query: string, headers = {}): Promise<number> =>
     (await fetch(`${url}dashboard/api/playground?${query}`, { method: 'POST', headers })).status
   t.same(await Promise.all([

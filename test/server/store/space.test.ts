@@ -12,6 +12,9 @@ const settings = {
   'storage.ttl-check-poll-interval': '300ms', 'raftstore.idle-flush-interval': '1s',
 }
 
+/** For states that last. Each poll lists the folders of all stores. */
+const pollMs = 250
+
 /** Bytes of the engine's tables, of all stores, by name. */
 const tables = (folder: string): Map<string, number> => new Map(readdirSync(folder, { recursive: true, encoding: 'utf8' })
   .filter(name => name.endsWith('.sst'))
@@ -46,7 +49,7 @@ t.test('generations of rows that expire leave no space taken, on any replica', a
     }
     await waitFor('a store with the rows on disk', 60_000, () => madeBytes() > generationBytes / 6 ? true : undefined)
     most = Math.max(most, tableBytes(folder))
-    await waitFor('space that comes back', 120_000, () => tableBytes(folder) < generationBytes / 10 ? true : undefined)
+    await waitFor('space that comes back', 120_000, () => tableBytes(folder) < generationBytes / 10 ? true : undefined, pollMs)
   }
   t.ok(most < 3 * generationBytes, `${most} bytes at most`)
   t.equal(Buffer.from((await raw.get('stays'))!).toString(), 'here')
@@ -69,8 +72,8 @@ t.test('deleted rows free their space, and PD receives the new size without furt
   const ways = { 'as a range': () => raw.deleteRange({ prefix: 'row-' }, again), 'key by key': () => raw.batchDelete(keys, again) }
   for (const [name, remove] of Object.entries(ways)) {
     await raw.batchPut(keys.map(key => [key, randomBytes(4_096)] as const), again)
-    await waitFor('the rows on all disks', 60_000, async () => Math.min(...await sizes()) > 0.8 * bytes ? true : undefined)
+    await waitFor('the rows on all disks', 60_000, async () => Math.min(...await sizes()) > 0.8 * bytes ? true : undefined, pollMs)
     await remove()
-    await t.resolves(waitFor('space that comes back', 60_000, async () => Math.max(...await sizes()) < 0.1 * bytes ? true : undefined), name)
+    await t.resolves(waitFor('space that comes back', 60_000, async () => Math.max(...await sizes()) < 0.1 * bytes || undefined, pollMs), name)
   }
 })
