@@ -1,5 +1,6 @@
 /** The pages of real nodes on real disks, and the files of ops/ against them. */
-import { readFileSync } from 'node:fs'
+import { readFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { Ajv } from 'ajv'
 import t from 'tap'
@@ -78,7 +79,11 @@ t.test('promtool accepts the configuration, the rules and the queries of the boa
 
 t.test('the board passes the schema that Grafana publishes', async t => {
   const path = fileURLToPath(new URL('../../../../node_modules/@grafana/schema/dist/types/raw/dashboard/x/types.gen.d.ts', import.meta.url))
-  const validate = new Ajv({ allowUnionTypes: true }).compile(createGenerator({ path, skipTypeCheck: true }).createSchema('Dashboard') as object)
+  // By default the generator also parses the DOM's types and every package of @types.
+  const tsconfig = join(folder(t), 'tsconfig.json')
+  writeFileSync(tsconfig, JSON.stringify({ files: [path], compilerOptions: { types: [], lib: ['es5'], strictNullChecks: false } }))
+  const schema = createGenerator({ path, tsconfig, skipTypeCheck: true }).createSchema('Dashboard')
+  const validate = new Ajv({ allowUnionTypes: true }).compile(schema as object)
   t.ok(validate(board), JSON.stringify(validate.errors))
   t.notOk(validate(JSON.parse(boardText.replace('"unit"', '"units"'))), 'a misspelt field does not')
 })
