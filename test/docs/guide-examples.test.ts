@@ -9,6 +9,8 @@ import { codeBlocks, read, root } from './markdown.js'
 
 /** Only ends an example that hangs. */
 const exampleMsMax = 180_000
+/** An example ends before optimized code or a collection of young objects would pay off. */
+const nodeFlags = ['--no-opt', '--min-semi-space-size=16']
 
 for (const page of ['README.md', 'docs/client.md', 'docs/transactions.md', 'docs/tables.md']) {
   t.test(`the examples of ${page} run to their end`, async t => {
@@ -22,7 +24,7 @@ for (const page of ['README.md', 'docs/client.md', 'docs/transactions.md', 'docs
     mkdirSync(join(project, 'node_modules'))
     symlinkSync(root, join(project, 'node_modules/karst'))
     writeFileSync(join(project, 'example.mjs'), program)
-    const { stdout } = await promisify(execFile)(process.execPath, ['example.mjs'],
+    const { stdout } = await promisify(execFile)(process.execPath, [...nodeFlags, 'example.mjs'],
       { cwd: project, timeout: exampleMsMax, env: { ...process.env, FORCE_COLOR: '0' } })
     t.same(stdout.trimEnd().split('\n'), expected)
   })

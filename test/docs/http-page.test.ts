@@ -34,7 +34,9 @@ t.test('docs/http-api.md is what the table of routes says', async t => {
 })
 
 t.test('its examples print what it says, on the status address and the gRPC port in turn', async t => {
-  const cluster = await startCluster({ stores: 1, pdConfig: { 'grpc-addr': '127.0.0.1:0' } })
+  // The first example shows figures of a store heartbeat.
+  const storeConfig = { 'raftstore.pd-store-heartbeat-tick-interval': '500ms' }
+  const cluster = await startCluster({ stores: 1, storeConfig, pdConfig: { 'grpc-addr': '127.0.0.1:0' } })
   t.teardown(() => cluster.close())
   const addresses = [cluster.pdStatusAddresses[0], cluster.pdGrpcAddresses[0]]
   const examples = [...written.matchAll(/^\$ (.+)\n(.+)$/gm)]
@@ -46,7 +48,7 @@ t.test('its examples print what it says, on the status address and the gRPC port
     await waitFor(command, patienceMs, async () => {
       stdout = oneLine((await promisify(execFile)('sh', ['-c', command], { env })).stdout)
       return expected.test(stdout) || undefined
-    }).finally(() => t.match(stdout, expected, command))
+    }, 250).finally(() => t.match(stdout, expected, command))
   }
   t.match(await (await fetch(`http://${addresses[0]}/config`)).json(), { 'replication.max-replicas': 1, 'schedule.max-store-down-time': '1h' })
 })
