@@ -32,6 +32,18 @@ for (const [name, stream] of [['out', process.stdout], ['err', process.stderr]] 
   }
 }
 
+/** The timers of the current command. Only the bundle's are tracked, because its module state ends with the command too. */
+const timers: NodeJS.Timeout[] = []
+if (mainPath.endsWith('bundle/main.js')) {
+  globalThis.setTimeout = new Proxy(setTimeout, {
+    apply(start, _this, args: Parameters<typeof setTimeout>) {
+      const timer = start(...args)
+      timers.push(timer)
+      return timer
+    },
+  })
+}
+
 const parse = Reflect.get(Command.prototype, 'parseAsync')
 Command.prototype.parseAsync = async function (this: commander.Command, ...args) {
   if (!wantsTree) return await parse.apply(this, args)
@@ -47,6 +59,8 @@ async function run(request: SessionRequest): Promise<Run> {
   for (const name of Object.keys(process.env)) if (!(name in environment)) Reflect.deleteProperty(process.env, name)
   process.argv = [process.execPath, mainPath, ...request.args]
   await import(`${pathToFileURL(mainPath).href}?${runs++}`)
+  // A process would exit without running these. A failed command leaves one that ends the process at the time limit.
+  for (const timer of timers.splice(0)) if (!timer.hasRef()) clearTimeout(timer)
   return { code: Number(process.exitCode), ...text }
 }
 

@@ -27,9 +27,7 @@ export async function karst(args: readonly string[], options?: RunOptions): Prom
   if (isLong || !canShare) return await karstProcess(args, options)
   const session = idleSessions.pop() ?? new CliSession(packageRoot, homedir(), 'bundle/main.js')
   const run = await session.run(args)
-  // A failed command leaves a timer that ends its process at the time limit.
-  if (run.code !== 0 && timeout !== undefined) await session.close()
-  else idleSessions.push(session)
+  idleSessions.push(session)
   return run
 }
 
