@@ -10,9 +10,9 @@ import type { Run } from './kit.js'
 const session = new CliSession(packageRoot, folder(t))
 t.teardown(() => session.close())
 
-/** A command gets a process of its own if it starts a node or has a time limit, either of which may end its process. */
+/** A command gets a process of its own if it starts a node or reaches its time limit, either of which may end its process. */
 function karst(args: readonly string[]): Promise<Run> {
-  return isLong || args.some(word => ['--timeout', '--data-dir', '--in-memory'].includes(word)) ? karstProcess(args) : session.run(args)
+  return isLong || args.some(word => ['300ms', '--data-dir', '--in-memory'].includes(word)) ? karstProcess(args) : session.run(args)
 }
 
 interface Case { readonly args: readonly string[]; readonly code: number; readonly says: RegExp }

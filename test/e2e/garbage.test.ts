@@ -5,6 +5,7 @@ import { SimRandom } from '../../src/sim/random.js'
 import { isAlive } from '../../src/verify/process-cluster.js'
 import { PageSocket, within } from '../docs/page-socket.js'
 import { frame } from '../docs/page-bytes.js'
+import { rounds } from '../long.js'
 import { seed } from '../seed.js'
 import { startProcesses } from './kit.js'
 
@@ -18,7 +19,7 @@ function send(address: string, bytes: Uint8Array): Promise<void> {
 }
 
 t.test('garbage on every port', async t => {
-  const { cluster, connection } = await startProcesses(t)
+  const { cluster, connection } = await startProcesses(t, { stores: rounds(1, 3) })
   const random = new SimRandom(seed, 'garbage')
   const endpoints = cluster.nodes.map(node => node.address)
   const addresses = cluster.nodes.flatMap(node => [node.address, node.statusAddress])

@@ -1,4 +1,4 @@
-/** Real processes for tests: three stores and a PD of `karst store` and `karst pd`, in a folder of their own. */
+/** Real processes for tests: three stores by default and a PD of `karst store` and `karst pd`, in a folder of their own. */
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -46,7 +46,7 @@ export async function untilWhole(cluster: ProcessCluster, connection: Connection
 }
 
 /** Serves and has all its replicas when it is handed out. At the end: nobody died by itself. */
-export async function startProcesses(t: Ending, options: Omit<ProcessClusterOptions, 'folder' | 'stores'> = {}): Promise<Running> {
+export async function startProcesses(t: Ending, options: Partial<Omit<ProcessClusterOptions, 'folder'>> = {}): Promise<Running> {
   const folder = mkdtempSync(join(tmpdir(), 'karst-e2e-'))
   const cluster = await ProcessCluster.start({ folder, stores: 3, flags: patientElections, ...options })
   const connection = connectTo([cluster.pd.address], operationMsMax)
