@@ -3,6 +3,7 @@ import { HistoryError, operationsByKey, parseRegisterHistory } from '../../src/v
 import type { Operation, RegisterLine, RegisterValue } from '../../src/verify/linearizability/operations.js'
 import { checkRegister } from '../../src/verify/linearizability/register.js'
 import { searchOrder } from '../../src/verify/linearizability/search.js'
+import { rounds } from '../long.js'
 
 /** `p1 w 1` begins a write of process 1, `p1 ok` ends it: a history as a story. */
 function story(...steps: string[]): RegisterLine[] {
@@ -156,9 +157,10 @@ function randomStream(seed: number): (bound: number) => number {
 }
 
 t.test('agrees with brute force on small random histories', async t => {
+  const histories = rounds(5_000, 20_000)
   let accepted = 0
   const disagreements: string[] = []
-  for (let seed = 0; seed < 20_000; seed++) {
+  for (let seed = 0; seed < histories; seed++) {
     const below = randomStream(seed)
     const values: RegisterValue[] = [null, '1', '2', '3']
     const pick = (): RegisterValue => values[below(4)] ?? null
@@ -179,7 +181,7 @@ t.test('agrees with brute force on small random histories', async t => {
     if (actual !== expected) disagreements.push(`seed ${seed}: ${JSON.stringify(operations)}`)
   }
   t.same(disagreements.slice(0, 3), [])
-  t.ok(accepted > 2_000 && accepted < 18_000, `both verdicts are common: ${accepted} accepted`)
+  t.ok(accepted > 0.1 * histories && accepted < 0.9 * histories, `both verdicts are common: ${accepted} accepted`)
 })
 
 /** A correct register under concurrent clients: each operation takes effect at a random moment inside. */
