@@ -12,6 +12,9 @@ import { buildShim } from '../../bench/harness/fault-io.js'
 
 const child = fileURLToPath(new URL('./log-child.js', import.meta.url))
 const exitCode = 70
+const folder = temporaryFolder()
+t.teardown(folder.remove)
+const library = buildShim(folder.path)
 
 interface Ended {
   readonly code: number | null
@@ -21,7 +24,7 @@ interface Ended {
   readonly ms: number
 }
 
-function run(library: string, dir: string, env: Record<string, string>, count: number, file = ''): Promise<Ended> {
+function run(dir: string, env: Record<string, string>, count: number, file = ''): Promise<Ended> {
   return new Promise(resolve => {
     const trace = join(dir, 'trace')
     const started = performance.now()
@@ -43,12 +46,10 @@ function run(library: string, dir: string, env: Record<string, string>, count: n
 }
 
 void t.test('a failed sync ends the process at once and is never retried', async t => {
-  const folder = temporaryFolder()
-  const library = buildShim(folder.path)
   // The folder and the log's secret are synced before there is a log.
   for (const nth of [1, 2, 3]) {
     const life = temporaryFolder()
-    const ended = await run(library, life.path, { KARST_SHIM_SYNC_FAIL_NTH: String(nth) }, 20)
+    const ended = await run(life.path, { KARST_SHIM_SYNC_FAIL_NTH: String(nth) }, 20)
     t.equal(ended.code, 1, `sync ${nth}: a log that cannot be opened says so`)
     t.match(ended.errors, /StorageError/)
     t.equal(ended.trace.filter(line => line.startsWith('sync')).length, nth, 'nothing was tried again')
@@ -56,7 +57,7 @@ void t.test('a failed sync ends the process at once and is never retried', async
   }
   for (const nth of isLong ? [4, 5, 6, 12, 33] : [4, 12]) {
     const life = temporaryFolder()
-    const ended = await run(library, life.path, { KARST_SHIM_SYNC_FAIL_NTH: String(nth) }, 2000)
+    const ended = await run(life.path, { KARST_SHIM_SYNC_FAIL_NTH: String(nth) }, 2000)
     t.equal(ended.code, exitCode, `sync ${nth}`)
     const syncs = ended.trace.filter(line => line.startsWith('sync'))
     const failed = syncs.findIndex(line => line.endsWith(' -5'))
@@ -69,20 +70,17 @@ void t.test('a failed sync ends the process at once and is never retried', async
     await log.close()
     life.remove()
   }
-  folder.remove()
 })
 
 void t.test('data that a failed sync left in the page cache is synced before it is used', async t => {
-  const folder = temporaryFolder()
-  const library = buildShim(folder.path)
   for (const nth of isLong ? [4, 6, 9, 12, 33] : [6, 12]) {
     const life = temporaryFolder()
     const [dir, disk] = [join(life.path, 'log'), join(life.path, 'disk')]
     mkdirSync(disk)
-    const failed = await run(library, life.path, { KARST_SHIM_DISK: disk, KARST_SHIM_SYNC_FAIL_NTH: String(nth) }, 2000)
+    const failed = await run(life.path, { KARST_SHIM_DISK: disk, KARST_SHIM_SYNC_FAIL_NTH: String(nth) }, 2000)
     t.equal(failed.code, exitCode, `sync ${nth}`)
     // The next life reads what the failed sync dropped, and adds to it. Then the power goes.
-    const next = await run(library, life.path, { KARST_SHIM_DISK: disk }, 5)
+    const next = await run(life.path, { KARST_SHIM_DISK: disk }, 5)
     t.equal(next.code, 0)
     rmSync(dir, { recursive: true })
     mkdirSync(dir)
@@ -93,15 +91,12 @@ void t.test('data that a failed sync left in the page cache is synced before it 
     await log.close()
     life.remove()
   }
-  folder.remove()
 })
 
 void t.test('a full or broken disk under a write ends the process too', async t => {
-  const folder = temporaryFolder()
-  const library = buildShim(folder.path)
   for (const [nth, errno] of [[1, 28], [4, 28], [12, 5]] as const) {
     const life = temporaryFolder()
-    const ended = await run(library, life.path,
+    const ended = await run(life.path,
       { KARST_SHIM_WRITE_FAIL_NTH: String(nth), KARST_SHIM_WRITE_ERRNO: String(errno) }, 2000, '00000')
     t.equal(ended.code, exitCode, `write ${nth}`)
     t.match(ended.errors, new RegExp(`errno=${errno} exit=70`))
@@ -111,19 +106,15 @@ void t.test('a full or broken disk under a write ends the process too', async t 
     await log.close()
     life.remove()
   }
-  folder.remove()
 })
 
 void t.test('durable means synced: a slow sync is a slow append', async t => {
-  const folder = temporaryFolder()
-  const library = buildShim(folder.path)
   const life = temporaryFolder()
   // 8 in flight, so 80 batches are at least ten groups.
-  const ended = await run(library, life.path, { KARST_SHIM_SYNC_DELAY_MS: '20' }, 80, '00000')
+  const ended = await run(life.path, { KARST_SHIM_SYNC_DELAY_MS: '20' }, 80, '00000')
   t.equal(ended.code, 0)
   t.equal(ended.durable, 80)
   const syncs = ended.trace.filter(line => line.startsWith('sync')).length
   t.ok(syncs >= 10 && ended.ms >= syncs * 20, `${syncs} syncs of 20 ms in ${Math.round(ended.ms)} ms`)
   life.remove()
-  folder.remove()
 })

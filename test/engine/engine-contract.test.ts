@@ -146,7 +146,7 @@ for (const [name, make] of [['RocksEngine', rocks], ['MemEngine', memory]] as co
       const batch = new BatchWriter()
       for (let i = 0; i < 9; i++) batch.put(Cf.Default, key(`big${i}`), new Uint8Array(300_000).fill(i))
       engine.write(batch.finish())
-      t.same(engine.get(Cf.Default, key('big7')), new Uint8Array(300_000).fill(7))
+      t.equal(Buffer.compare(engine.get(Cf.Default, key('big7'))!, new Uint8Array(300_000).fill(7)), 0)
       const values = engine.multiGet(Cf.Default, [key('big8'), key('no'), key('big1')], 1e9).values
       t.same([values[0]![299_999], values[1], values[2]![0], values[2]!.length], [8, undefined, 1, 300_000])
       for (const reverse of [false, true]) {
