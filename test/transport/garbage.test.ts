@@ -152,9 +152,12 @@ t.test('bytes that are not even WebSocket', async t => {
     [upgrade, hex('88 81 00 00 00 00 01')], // a close frame of one byte
     [upgrade, helloFrame(hello('client'))], // frames, but not in messages
   ]
-  for (const bytes of cases) {
-    await say(...bytes)
-    await healthy()
+  // Several at a time, because most of them wait for the timer of `say`.
+  for (let at = 0; at < cases.length; at += 7) {
+    await Promise.all(cases.slice(at, at + 7).map(async bytes => {
+      await say(...bytes)
+      await healthy()
+    }))
   }
   await until('all of them are gone', () => rpc.metrics().transport_connections === 1)
   t.pass(`${cases.length} kinds of noise`)
@@ -217,7 +220,8 @@ t.test('a client that asks and does not read costs its share, and the others go 
   const { socket, heard, isClosed } = await greeted()
   socket.pause()
   const scan = { context, start: utf8('a'), end: utf8('b'), rowsMax: 1, keysOnly: false, reverse: false }
-  const count = 300
+  // Each response has 1 MiB, so together they are several times the connection's share.
+  const count = rounds(100, 300)
   sendAll(socket, join(...Array.from({ length: count }, (unused, i) => requestFrame('RawScan', i, scan))))
   await until('they wait', () => rpc.metrics().transport_waiting_reads! > 0)
   for (let i = 0; i < 20; i++) await healthy()

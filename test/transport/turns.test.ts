@@ -161,7 +161,7 @@ t.test('a large read starts when there is memory for its response; all are serve
     s.count('scan')
     respond(ok({ rows: PackedRows.of([{ key: utf8('k'), value: page }]), more: true }))
   } })
-  const [slow, reads] = [s.connect(), rounds(30, 300)]
+  const [slow, reads] = [s.connect(), rounds(16, 300)]
   slow.server.isStalled = true
   for (let id = 1; id <= reads; id++) slow.say(scan(id))
   slow.say(ping(999))
