@@ -34,9 +34,7 @@ t.test('docs/http-api.md is what the table of routes says', async t => {
 })
 
 t.test('its examples print what it says, on the status address and the gRPC port in turn', async t => {
-  // The first example shows figures of a store heartbeat.
-  const storeConfig = { 'raftstore.pd-store-heartbeat-tick-interval': '500ms' }
-  const cluster = await startCluster({ stores: 1, storeConfig, pdConfig: { 'grpc-addr': '127.0.0.1:0' } })
+  const cluster = await startCluster({ stores: 1, pdConfig: { 'grpc-addr': '127.0.0.1:0' } })
   t.teardown(() => cluster.close())
   const addresses = [cluster.pdStatusAddresses[0], cluster.pdGrpcAddresses[0]]
   const examples = [...written.matchAll(/^\$ (.+)\n(.+)$/gm)]

@@ -6,7 +6,7 @@ import { startCluster } from '../../../src/server/cluster.js'
 import { connect } from '../../../src/server/connection.js'
 import { TestAuthority } from '../../../src/server/network/test-authority.js'
 import type { CertificateFiles } from '../../../src/server/network/test-authority.js'
-import { patienceMs, sleep, waitFor } from '../../../src/verify/waiting.js'
+import { patienceMs, waitFor } from '../../../src/verify/waiting.js'
 import { folder } from '../../cli/kit.js'
 import { useSteadyClock } from '../../steady-clock.js'
 import { http, recordedLog } from './kit.js'
@@ -42,9 +42,7 @@ t.test('a plaintext cluster keeps its data when it restarts with TLS', async t =
     writeFileSync(both, readFileSync(before.caPath, 'utf8') + readFileSync(after.caPath, 'utf8'))
     const load = { isOn: true, writes: 0, visitor: { ...before, caPath: both } }
     const write = async (lane: number): Promise<void> => {
-      for (; load.isOn; load.writes++) {
-        await Promise.all([sleep(50), client.transact(txn => { txn.put(`lane/${lane}`, String(load.writes)) })])
-      }
+      for (; load.isOn; load.writes++) await client.transact(txn => { txn.put(`lane/${lane}`, String(load.writes)) })
     }
     const pages = [cluster.pdAddresses[0]!, ...cluster.stores.map(store => store.statusAddress)]
     const failures: unknown[] = []
@@ -54,7 +52,7 @@ t.test('a plaintext cluster keeps its data when it restarts with TLS', async t =
       const responses = await Promise.all(pages.map(address => http(load.visitor, address, '/metrics')))
       failures.push(...responses.filter(({ status }) => status !== 200))
       return responses.every(({ body }) => pattern.test(body)) && of('security.reloaded').length === reloads * pages.length || undefined
-    }, 500)
+    }, 200)
     const isFine = /^karst_tls_reload_failing\S* 0$/m
 
     copyFileSync(both, live.caPath)
