@@ -57,9 +57,11 @@ export function textKeyAt(key: Uint8Array, from: number, end: number): string {
 
 export const textKey = (key: Uint8Array): string => textKeyAt(key, 0, key.length)
 
+const hexOfByte = Array.from({ length: 256 }, (_, byte) => byte.toString(16).padStart(2, '0'))
+
 export function toHex(bytes: Uint8Array): string {
   let text = ''
-  for (const byte of bytes) text += byte.toString(16).padStart(2, '0')
+  for (const byte of bytes) text += hexOfByte[byte]!
   return text
 }
 
