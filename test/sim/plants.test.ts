@@ -21,7 +21,8 @@ interface Hunted {
 }
 
 function hunt(...words: readonly string[]): readonly Hunted[] {
-  const { stdout, stderr } = spawnSync(process.execPath, [hunter, '--json', ...words], { encoding: 'utf8' })
+  // The simulations get the V8 flags of the test processes.
+  const { stdout, stderr } = spawnSync(process.execPath, [...process.execArgv, hunter, '--json', ...words], { encoding: 'utf8' })
   const lines = stdout.split('\n').filter(line => line !== '')
   if (lines.length === 0) throw new Error(stderr)
   return lines.map(line => JSON.parse(line) as Hunted)
