@@ -153,10 +153,11 @@ export class SnapshotReceiver implements Pick<StoreApi['snapshots'], 'begin' | '
     }
   }
 
-  /** A full or failing disk fails only the snapshot, not the store. */
+  /** A full or failing disk fails only the snapshot. Both are `DiskFull`, on which the sender backs off from the whole store. */
   #refusalOf({ code, message }: StorageError): ServerError {
     if (code === 'invalid') return invalid(message)
-    return { kind: 'DiskFull', storeIds: [this.#shared.deps.storeId], reason: `no disk space for a snapshot: ${message}` }
+    const what = code === 'noSpace' ? 'no disk space for a snapshot' : `cannot write a snapshot to disk (${code})`
+    return { kind: 'DiskFull', storeIds: [this.#shared.deps.storeId], reason: `${what}: ${message}` }
   }
 
   #refuse(snapshotId: string, refusal: ServerError, done: Done): void {

@@ -1,10 +1,12 @@
 /** Raft snapshots that arrive: which of them a store keeps a place for. */
 import t from 'tap'
 import { emptyBytes } from '../../../src/common/bytes.js'
+import { StorageError } from '../../../src/common/errors.js'
 import type { ServerError } from '../../../src/common/errors.js'
 import { logIndex, peerId, regionId, storeId, term, ts } from '../../../src/common/ids.js'
 import type { Region } from '../../../src/common/region.js'
 import { Cf } from '../../../src/engine/api.js'
+import type { StageDone } from '../../../src/engine/api.js'
 import { BatchWriter } from '../../../src/engine/batch-writer.js'
 import { MemEngine } from '../../../src/engine/mem-engine.js'
 import { message } from '../../../src/raft/message.js'
@@ -18,10 +20,15 @@ import type { RaftEnvelope } from '../../../src/wire/messages.js'
 
 const self = storeId(3)
 
-/** @param runs  what the engine has yet to do */
-function receiver(snapshotConcurrencyMax: number, runs: (() => void)[] = [], freeBytes = Infinity): SnapshotReceiver {
+/**
+ * @param runs  what the engine has yet to do
+ * @param failure  the result of every staged write
+ */
+function receiver(snapshotConcurrencyMax: number, runs: (() => void)[] = [], freeBytes = Infinity, failure?: StorageError): SnapshotReceiver {
+  const failing = { stage: () => ({ add: (_rows: Uint8Array, done: StageDone) => { done(failure) }, discard: () => {} }) }
+  const engine = failure === undefined ? new MemEngine({ defer: run => runs.push(run) }) : failing
   return new SnapshotReceiver({
-    deps: { storeId: self, engine: new MemEngine({ defer: run => runs.push(run) }) }, config: { snapshotConcurrencyMax }, counters: {},
+    deps: { storeId: self, engine }, config: { snapshotConcurrencyMax }, counters: {},
     env: { clock: { monotonicMs: () => 0 }, log: () => {}, failpoint: () => {} }, guarded: (run: () => void) => { run() },
     checksum: (bytes: Uint8Array, before: number) => crc32c(bytes, 0, bytes.length, before),
   } as unknown as StoreShared, bytes => bytes > freeBytes ? { kind: 'DiskFull', storeIds: [self], reason: 'full' } : undefined, () => {})
@@ -77,5 +84,19 @@ t.test('a sender of invalid data loses its snapshot, and each of its calls gets 
   t.match(firstRefusal([1, 2, 3], { crcError: 1 }), { kind: 'InvalidArgument', reason: 'incomplete or damaged' })
   t.match(firstRefusal([1, 2, 3], { freeBytes: 50 }), { kind: 'DiskFull' }, 'more than it said')
   t.match(firstRefusal(Array.from({ length: 100 }, (_, at) => at)), { kind: 'ServerIsBusy' }, 'it waits for no answer')
+  t.end()
+})
+
+t.test('a failed write makes the sender back off, and only a full disk is reported as one', t => {
+  const reasons = { noSpace: 'no disk space for a snapshot: cause', io: 'cannot write a snapshot to disk (io): cause' }
+  for (const code of ['noSpace', 'io'] as const) {
+    const store = receiver(1, [], Infinity, new StorageError(code, 'cause'))
+    const rows = new BatchWriter().put(Cf.Default, Uint8Array.of(1), new Uint8Array(100)).finish()
+    const refusals: (ServerError | undefined)[] = []
+    store.begin('id', snapshotOf(7, 'id', 6), 10, () => {})
+    store.chunk('id', 0, rows, crc32c(rows), error => { refusals.push(error) })
+    t.same(refusals, [{ kind: 'DiskFull', storeIds: [self], reason: reasons[code] }])
+    t.equal(store.count, 0)
+  }
   t.end()
 })
