@@ -25,7 +25,7 @@ const overloaded = { kind: 'ServerIsBusy', reason: 'too many reads are waiting f
 /** Like ReadDone. `overloaded`: the read pool was full when the read had to continue. */
 type Fetched<T> = (result: Result<T, StorageError> | typeof overloaded, blocksRead?: number) => void
 
-/** Thrown when a read misses the caches. `fetch` reads the data on a read thread. Not an Error, which would capture a stack for each miss. */
+/** Thrown when a read misses the caches. `fetch` reads the data on a read thread. Not an Error, which would capture a stack. */
 class Cold {
   constructor(readonly question: string, readonly fetch: (done: Fetched<Answer>) => PendingRead | undefined) {}
 }
