@@ -1,4 +1,4 @@
-// The file system that RocksDB sees. It bounds the descriptors that table files hold, and protects the live MANIFEST.
+// The file system that RocksDB sees. It checks table files and bounds their descriptors, and protects the live MANIFEST.
 //
 // RocksDB's own bound, max_open_files, closes table readers. Before 9.1 a cache-only Get of a key in a closed table returns an empty
 // value, and before 8.7 a cache-only scan skips the rest of the level. So every reader stays open, and only descriptors are closed.
@@ -13,6 +13,8 @@
 #include <memory>
 #include <string>
 #include <thread>
+
+#include "table_check.h"
 
 namespace karst {
 
@@ -30,6 +32,7 @@ class TableFiles final : public rocksdb::FileSystemWrapper {
   rocksdb::IOStatus NewRandomAccessFile(const std::string& path, const rocksdb::FileOptions& options,
                                         std::unique_ptr<rocksdb::FSRandomAccessFile>* file, rocksdb::IODebugContext* debug) override {
     rocksdb::IOStatus status = OpenToRead(path, options, file);
+    if (status.ok()) status = CheckTableProperties(*target(), path, **file);
     if (!status.ok()) return status;
     if (held_.fetch_add(1) < heldMax_) {
       *file = std::make_unique<HeldFile>(this, std::move(*file));

@@ -8,6 +8,7 @@
 #include <array>
 
 #include "../common/bytes.h"
+#include "../engine/table_check.h"
 
 namespace karst::exporting {
 namespace {
@@ -170,6 +171,7 @@ rocksdb::Status ReadSst(const rocksdb::Slice& file, size_t bytesMax, std::string
   const std::unique_ptr<rocksdb::Env> memory(rocksdb::NewMemEnv(rocksdb::Env::Default()));
   rocksdb::SstFileReader reader(TikvOptions(memory.get()));
   rocksdb::Status status = rocksdb::WriteStringToFile(memory.get(), file, kMemoryPath);
+  if (status.ok()) status = CheckTableProperties(*memory->GetFileSystem(), kMemoryPath);
   if (status.ok()) status = reader.Open(kMemoryPath);
   if (!status.ok()) return status;
   const auto properties = reader.GetTableProperties();

@@ -15,6 +15,7 @@
 
 #include "../common/bytes.h"
 #include "../common/crc32c.h"
+#include "../engine/table_check.h"
 #include "../engine/write_batch.h"
 
 namespace karst::ingest {
@@ -188,6 +189,7 @@ Status RowFileWriter::Seal(Fields* summary) {
 SstRows::SstRows(Origin origin) : reader_(ReaderOptions(origin)) {}
 
 Status SstRows::Open(const std::string& path, bool verifiesBlocks) {
+  if (Status status = CheckTableProperties(*rocksdb::FileSystem::Default(), path); !status.ok()) return status;
   if (Status status = reader_.Open(path); !status.ok()) return status;
   rocksdb::ReadOptions options;
   options.fill_cache = false;

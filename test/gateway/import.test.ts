@@ -18,6 +18,7 @@ import type { Sent } from '../../src/gateway/grpc/proto-codec.js'
 import { startCluster } from '../../src/server/cluster.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import { onCluster } from '../backup/kit.js'
+import { withDamagedTail } from '../engine/table-tail.js'
 import { rounds } from '../long.js'
 import { answersOf, GrpcClient } from './grpc-client.js'
 
@@ -295,6 +296,10 @@ await t.test('a damaged or oversized file is refused, or gives the same rows', a
     const refusal = await v1.restore('l', [{ name: 'flipped_write.sst' }])
     if (refusal === undefined) t.same(await v1.scan('l'), [['l1', 'good']])
     else t.match(refusal, /cannot restore .*flipped_write.sst/)
+  }
+  for (const damaged of withDamagedTail(good)) {
+    writeFileSync(join(backups, 'flipped_write.sst'), damaged)
+    t.match(await v1.restore('l', [{ name: 'flipped_write.sst' }]), /cannot restore .*flipped_write.sst.*properties are damaged/)
   }
 })
 

@@ -1,0 +1,147 @@
+#include "table_check.h"
+
+#include <rocksdb/table.h>
+
+#include <memory>
+#include <optional>
+#include <string_view>
+
+#include "../common/bytes.h"
+
+namespace rocksdb {
+/** Exported since 6.27, but declared only in an internal header. It is weak, so that a library without it still loads. */
+__attribute__((weak)) uint32_t ComputeBuiltinChecksum(ChecksumType type, const char* data, size_t size);
+}  // namespace rocksdb
+
+namespace karst {
+namespace table_check {
+namespace {
+
+using rocksdb::IOStatus;
+
+/** The checksum type (1 byte), the positions of the metaindex and the index (40), the format version (4) and the magic number (8). */
+constexpr size_t kFooterBytes = 53;
+constexpr size_t kVersionAt = 41;
+constexpr size_t kMagicAt = 45;
+constexpr uint64_t kMagic = 0x88e241b785f4cff7;
+constexpr uint32_t kVersionMax = 5;
+/** After each block: the compression type, and the checksum of the block with that byte. */
+constexpr size_t kTrailerBytes = 5;
+constexpr uint64_t kMetaBlockBytesMax = uint64_t{64} << 20U;
+
+struct BlockPosition {
+  uint64_t offset = 0;
+  uint64_t size = 0;
+};
+
+bool TakeVarint(std::string_view* from, uint64_t* value) {
+  *value = 0;
+  for (unsigned shift = 0; shift < 64 && !from->empty(); shift += 7) {
+    const auto byte = static_cast<uint8_t>(from->front());
+    from->remove_prefix(1);
+    *value |= uint64_t{byte & 0x7fU} << shift;
+    if (byte < 0x80U) return true;
+  }
+  return false;
+}
+
+/** @param block  uncompressed, with its trailer; it may be damaged */
+std::optional<std::string_view> FindValue(std::string_view block, std::string_view wanted) {
+  block.remove_suffix(kTrailerBytes);
+  if (block.size() < sizeof(uint32_t)) return std::nullopt;
+  const uint64_t restartBytes = (uint64_t{Load<uint32_t>(block.data() + block.size() - sizeof(uint32_t))} + 1) * sizeof(uint32_t);
+  if (restartBytes > block.size()) return std::nullopt;
+  block.remove_suffix(restartBytes);
+  std::string key;
+  uint64_t shared = 0;
+  uint64_t own = 0;
+  uint64_t valueBytes = 0;
+  while (TakeVarint(&block, &shared) && TakeVarint(&block, &own) && TakeVarint(&block, &valueBytes)) {
+    if (shared > key.size() || own > block.size() || valueBytes > block.size() - own) break;
+    key.erase(shared).append(block.substr(0, own));
+    if (key == wanted) return block.substr(own, valueBytes);
+    block.remove_prefix(own + valueBytes);
+  }
+  return std::nullopt;
+}
+
+bool IsIntact(const std::string& block, rocksdb::ChecksumType type) {
+  const size_t covered = block.size() - sizeof(uint32_t);
+  return rocksdb::ComputeBuiltinChecksum(type, block.data(), covered) == Load<uint32_t>(block.data() + covered);
+}
+
+class Table {
+ public:
+  Table(const std::string& path, const rocksdb::FSRandomAccessFile& file, uint64_t bytes) : path_(path), file_(file), bytes_(bytes) {}
+
+  IOStatus Check() const {
+    std::string footer;
+    if (IOStatus status = Read(bytes_ - kFooterBytes, kFooterBytes, &footer); !status.ok()) return status;
+    if (Load<uint64_t>(&footer[kMagicAt]) != kMagic || Load<uint32_t>(&footer[kVersionAt]) > kVersionMax) return IOStatus::OK();
+    const auto type = static_cast<rocksdb::ChecksumType>(footer[0]);
+
+    std::string_view positions = std::string_view(footer).substr(1);
+    std::string metaindex;
+    if (IOStatus status = ReadBlock(&positions, &metaindex); !status.ok()) return status;
+    // The footer has no checksum, and RocksDB would allocate and read whatever it states for the index.
+    if (!TakePosition(&positions).has_value()) return Damaged();
+    auto position = FindValue(metaindex, "rocksdb.properties");
+    if (!IsIntact(metaindex, type) || !position.has_value()) return Damaged();
+
+    std::string properties;
+    if (IOStatus status = ReadBlock(&*position, &properties); !status.ok()) return status;
+    if (IsIntact(properties, type)) return IOStatus::OK();
+    // An ingest of data format 1 wrote this number into the finished file, whose checksum covers zeros in its place.
+    if (const auto number = FindValue(properties, "rocksdb.external_sst_file.global_seqno"); number && number->size() == sizeof(uint64_t)) {
+      Store<uint64_t>(&properties[number->data() - properties.data()], 0);
+    }
+    return IsIntact(properties, type) ? IOStatus::OK() : Damaged();
+  }
+
+ private:
+  IOStatus Damaged() const { return IOStatus::Corruption("the table's footer or properties are damaged", path_); }
+
+  IOStatus Read(uint64_t offset, size_t bytes, std::string* to) const {
+    std::string scratch(bytes, '\0');
+    rocksdb::Slice found;
+    if (IOStatus status = file_.Read(offset, bytes, {}, &found, scratch.data(), nullptr); !status.ok()) return status;
+    *to = found.ToString();
+    return to->size() == bytes ? IOStatus::OK() : Damaged();
+  }
+
+  /** @returns nothing if the block does not lie within the file */
+  std::optional<BlockPosition> TakePosition(std::string_view* from) const {
+    BlockPosition position;
+    if (!TakeVarint(from, &position.offset) || !TakeVarint(from, &position.size)) return std::nullopt;
+    if (position.offset > bytes_ || position.size > bytes_ - position.offset) return std::nullopt;
+    return position;
+  }
+
+  IOStatus ReadBlock(std::string_view* positions, std::string* to) const {
+    const auto position = TakePosition(positions);
+    if (!position.has_value() || position->size > kMetaBlockBytesMax) return Damaged();
+    return Read(position->offset, position->size + kTrailerBytes, to);
+  }
+
+  const std::string& path_;
+  const rocksdb::FSRandomAccessFile& file_;
+  const uint64_t bytes_;
+};
+
+}  // namespace
+}  // namespace table_check
+
+rocksdb::IOStatus CheckTableProperties(rocksdb::FileSystem& system, const std::string& path, const rocksdb::FSRandomAccessFile& file) {
+  uint64_t bytes = 0;
+  rocksdb::IOStatus status = system.GetFileSize(path, {}, &bytes, nullptr);
+  if (!status.ok() || bytes < table_check::kFooterBytes || &rocksdb::ComputeBuiltinChecksum == nullptr) return status;
+  return table_check::Table(path, file, bytes).Check();
+}
+
+rocksdb::IOStatus CheckTableProperties(rocksdb::FileSystem& system, const std::string& path) {
+  std::unique_ptr<rocksdb::FSRandomAccessFile> file;
+  const rocksdb::IOStatus status = system.NewRandomAccessFile(path, {}, &file, nullptr);
+  return status.ok() ? CheckTableProperties(system, path, *file) : status;
+}
+
+}  // namespace karst
