@@ -1,4 +1,4 @@
-// Transactions of all kinds against a cluster in this process, while its region splits and changes leaders. The history is checked.
+// Transactions of all kinds against a cluster in this process. The history is checked.
 import t from 'tap'
 import { equalBytes } from '../../src/common/bytes.js'
 import { startCluster } from '../../src/server/cluster.js'
