@@ -131,7 +131,7 @@ async function lane() {
   }
 }
 // More processes than cores, because many files wait for much of their time.
-await Promise.all(Array.from({ length: Math.min(2 * availableParallelism(), 8) }, lane))
+await Promise.all(Array.from({ length: Math.min(3 * availableParallelism(), 8) }, lane))
 for (const failure of failures) console.log(`failed: ${failure}`)
 console.log(`${total.passed} passed, ${total.failed} failed`)
 process.exit(total.failed === 0 ? 0 : 1)

@@ -12,14 +12,14 @@ const needsOwnProcess = /memoryUsage|setFlagsFromString|useSockets\(|\nt\.(befor
  * @type {readonly { path: RegExp, isSteady?: true, processes: number }[]}
  */
 const families = [
+  // The steady clock replaces the timers of its process for good. Its files run whole clusters, whatever their folder.
+  { path: /^/, isSteady: true, processes: 3 },
   { path: /^(sim|client|verify)\//, processes: 1 },
   { path: /^(pd|server\/(metrics\/alarms|pd\/unsafe-recovery|http\/pd-api))/, processes: 1 },
   { path: /^(store|txn|rawkv|mvcc|raft|wire)\//, processes: 1 },
   // These wait for real processes for much of their time.
   { path: /\.browser\./, processes: 1 },
   { path: /e2e|^(bench|cli|releases|install)\//, processes: 5 },
-  // The steady clock replaces the timers of its process for good. Its files run whole clusters, whatever their folder.
-  { path: /^/, isSteady: true, processes: 3 },
   { path: /^(server|backup|dashboard|docs)\//, processes: 2 },
   { path: /^(gateway|coprocessor)\//, processes: 1 },
   { path: /^/, processes: 3 },
