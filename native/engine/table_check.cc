@@ -95,7 +95,8 @@ class Table {
     if (const auto number = FindValue(properties, "rocksdb.external_sst_file.global_seqno"); number && number->size() == sizeof(uint64_t)) {
       Store<uint64_t>(&properties[number->data() - properties.data()], 0);
     }
-    return IsIntact(properties, type) ? IOStatus::OK() : Damaged();
+    if (!IsIntact(properties, type)) return Damaged();
+    return IOStatus::OK();
   }
 
  private:
@@ -106,7 +107,8 @@ class Table {
     rocksdb::Slice found;
     if (IOStatus status = file_.Read(offset, bytes, {}, &found, scratch.data(), nullptr); !status.ok()) return status;
     *to = found.ToString();
-    return to->size() == bytes ? IOStatus::OK() : Damaged();
+    if (to->size() != bytes) return Damaged();
+    return IOStatus::OK();
   }
 
   /** @returns nothing if the block does not lie within the file */
