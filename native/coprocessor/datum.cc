@@ -2,6 +2,8 @@
 
 #include <limits>
 
+#include "../common/varint.h"
+
 namespace karst::coprocessor {
 namespace {
 
@@ -9,18 +11,6 @@ constexpr size_t kDigitsPerWord = 9;
 constexpr size_t kBytesOfDigits[] = {0, 1, 1, 2, 2, 3, 3, 4, 4, 4};
 constexpr uint32_t kPowersOfTen[] = {1, 10, 100, 1000, 10000, 100000, 1000000, 10000000, 100000000, 1000000000};
 constexpr size_t kPrecisionMax = 81;
-
-bool TakeVarint(Slice* input, uint64_t* value) {
-  *value = 0;
-  for (size_t at = 0; at < input->size() && at < 10; at++) {
-    const uint64_t byte = ByteAt(*input, at);
-    *value |= (byte & 0x7f) << (7 * at);
-    if (byte >= 0x80) continue;
-    input->remove_prefix(at + 1);
-    return at < 9 || byte <= 1;
-  }
-  return false;
-}
 
 uint64_t Unzigzag(uint64_t value) { return (value >> 1) ^ (0 - (value & 1)); }
 

@@ -7,6 +7,7 @@
 #include <string_view>
 
 #include "../common/bytes.h"
+#include "../common/varint.h"
 
 namespace rocksdb {
 /** Exported since 6.27, but declared only in an internal header. It is weak, so that a library without it still loads. */
@@ -33,17 +34,6 @@ struct BlockPosition {
   uint64_t offset = 0;
   uint64_t size = 0;
 };
-
-bool TakeVarint(std::string_view* from, uint64_t* value) {
-  *value = 0;
-  for (unsigned shift = 0; shift < 64 && !from->empty(); shift += 7) {
-    const auto byte = static_cast<uint8_t>(from->front());
-    from->remove_prefix(1);
-    *value |= uint64_t{byte & 0x7fU} << shift;
-    if (byte < 0x80U) return true;
-  }
-  return false;
-}
 
 /** @param block  uncompressed, with its trailer; it may be damaged */
 std::optional<std::string_view> FindValue(std::string_view block, std::string_view wanted) {

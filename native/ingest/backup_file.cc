@@ -1,5 +1,6 @@
 #include "backup_file.h"
 
+#include "../common/varint.h"
 #include "../mvcc/mvcc_record.h"
 
 namespace karst::ingest {

@@ -1,6 +1,7 @@
 #include "tikv_file.h"
 
 #include "../common/bytes.h"
+#include "../common/varint.h"
 #include "../mvcc/mvcc_record.h"
 #include "version_writer.h"
 

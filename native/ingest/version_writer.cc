@@ -39,17 +39,6 @@ rocksdb::Status VersionWriter::Delete(const Slice& engineKey) {
   return file_->Add(kCommits, key_, record_);
 }
 
-bool TakeVarint(Slice* bytes, uint64_t* number) {
-  *number = 0;
-  for (int shift = 0; shift < 64 && !bytes->empty(); shift += 7) {
-    const auto byte = static_cast<uint8_t>((*bytes)[0]);
-    bytes->remove_prefix(1);
-    *number |= static_cast<uint64_t>(byte & 0x7f) << shift;
-    if (byte < 0x80) return true;
-  }
-  return false;
-}
-
 rocksdb::Status BadRow(const std::string& problem, const Slice& key) {
   constexpr size_t kShownBytes = 64;
   return rocksdb::Status::InvalidArgument("key " + Slice(key.data(), std::min(key.size(), kShownBytes)).ToString(true) + " " + problem);

@@ -33,9 +33,6 @@ class VersionWriter {
   std::string record_;
 };
 
-/** Removes a protobuf varint from the front of `bytes`. @returns false if it is cut off or too long */
-bool TakeVarint(rocksdb::Slice* bytes, uint64_t* number);
-
 /** An InvalidArgument that names the key. */
 rocksdb::Status BadRow(const std::string& problem, const rocksdb::Slice& key);
 

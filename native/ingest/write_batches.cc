@@ -1,5 +1,6 @@
 #include "write_batches.h"
 
+#include "../common/varint.h"
 #include "../mvcc/mvcc_record.h"
 
 namespace karst::ingest {

@@ -5,7 +5,7 @@ import { promisify } from 'node:util'
 import { emptyBytes, utf8 } from '../../src/common/bytes.js'
 import { logIndex, peerId, regionId, term } from '../../src/common/ids.js'
 import type { RegionId } from '../../src/common/ids.js'
-import type { Engine, LogBatch, RaftLog, StagedRows } from '../../src/engine/api.js'
+import type { Engine, FileDone, LogBatch, RaftLog, StagedRows } from '../../src/engine/api.js'
 import { addon } from '../../src/engine/native.js'
 import { RocksEngine } from '../../src/engine/rocks-engine.js'
 import { EntryType } from '../../src/raft/types.js'
@@ -24,6 +24,8 @@ export const submitted = (engine: Engine, batch: Uint8Array): Promise<void> =>
   new Promise(resolve => engine.submit(batch, resolve))
 export const flushed = (engine: Engine): Promise<void> => new Promise(resolve => engine.flush(resolve))
 export const nextTurn = (): Promise<void> => new Promise(resolve => setImmediate(resolve))
+export const awaited = <T>(start: (done: FileDone<T>) => void): Promise<T> =>
+  new Promise((resolve, reject) => { start(result => { if (result.ok) resolve(result.value); else reject(result.error) }) })
 
 /** @throws StorageError */
 export async function sealed(staged: StagedRows, batches: readonly Uint8Array[]): Promise<StagedRows> {

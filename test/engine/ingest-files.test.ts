@@ -5,15 +5,14 @@ import t from 'tap'
 import { emptyBytes, utf8 } from '../../src/common/bytes.js'
 import type { Ts } from '../../src/common/ids.js'
 import { Cf } from '../../src/engine/api.js'
-import type { Engine, FileDone, StagedFile } from '../../src/engine/api.js'
+import type { Engine, StagedFile } from '../../src/engine/api.js'
 import { BatchWriter } from '../../src/engine/batch-writer.js'
 import { MemEngine } from '../../src/engine/mem-engine.js'
 import { openRocksEngine } from '../../src/engine/rocks-engine.js'
 import { versionKey } from '../../src/mvcc/keys.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
+import { awaited } from './helpers.js'
 
-const awaited = <T>(start: (done: FileDone<T>) => void): Promise<T> =>
-  new Promise((resolve, reject) => { start(result => { if (result.ok) resolve(result.value); else reject(result.error) }) })
 const root = mkdtempSync(join(tmpdir(), 'karst-ingest-'))
 t.teardown(() => { rmSync(root, { recursive: true }) })
 const newFolder = (): string => mkdtempSync(join(root, 'db-'))

@@ -4,18 +4,16 @@ import { join } from 'node:path'
 import t from 'tap'
 import { emptyBytes } from '../../src/common/bytes.js'
 import { Cf } from '../../src/engine/api.js'
-import type { Engine, FileDone, StagedFile } from '../../src/engine/api.js'
+import type { Engine, StagedFile } from '../../src/engine/api.js'
 import { BatchWriter } from '../../src/engine/batch-writer.js'
 import { openRocksEngine } from '../../src/engine/rocks-engine.js'
 import { sstRows } from '../../src/engine/sst-export.js'
-import { flushed, key, temporaryFolder, text } from './helpers.js'
+import { awaited, flushed, key, temporaryFolder, text } from './helpers.js'
 import { withDamagedTail } from './table-tail.js'
 
 const root = temporaryFolder()
 t.teardown(root.remove)
 const newFolder = (): string => mkdtempSync(join(root.path, 'db-'))
-const awaited = <T>(start: (done: FileDone<T>) => void): Promise<T> =>
-  new Promise((resolve, reject) => { start(result => { if (result.ok) resolve(result.value); else reject(result.error) }) })
 const row = (name: string, value = 'value'): Uint8Array => new BatchWriter().put(Cf.Default, key(name), key(value)).finish()
 const firstTable = (path: string): string => readdirSync(path).filter(name => name.endsWith('.sst')).sort()[0]!
 /** Large enough to be ingested as a file. */
