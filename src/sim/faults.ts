@@ -323,12 +323,28 @@ export class Nemesis {
   #strikePd(): string | undefined {
     const node = this.targets.leadingPd()
     if (node === undefined) return undefined
+    if (this.plan.rates.slowDisk > 0 && this.random.chance(0.3)) return this.#losePdWrites(node)
     const back = this.random.pick([0, 500, 5_000, 3_600_000])! * this.random.float()
     for (const one of this.targets.nodes) if (one === node || this.random.chance(0.3)) one.clock.jumpWall(-Math.round(back))
     const how = this.random.pick(['sleep', 'cut', 'pause', 'kill', 'powerLoss'] as const)!
     const what = how === 'sleep' ? this.#sleepAlone(node) : how === 'cut' ? this.#loseInTime(node) : how === 'pause' ? this.#pause(node)
       : this.kill(node, how === 'powerLoss', this.random.pick([20, this.plan.downMeanMs]))
     return `${how} ${what ?? 'nothing'}, clocks back by ${back.toFixed(0)} ms`
+  }
+
+  /** Stalls the leader's disk for longer than a timestamp window. It then loses power, and restarts with its wall clock set back. */
+  #losePdWrites(node: SimNode): string | undefined {
+    const disk = this.targets.diskOf(node)
+    if (disk === undefined) return undefined
+    const ms = this.random.between(3_000, 4_500)
+    disk.stuckUntil = Math.max(disk.stuckUntil, this.scheduler.now + ms + 1)
+    this.scheduler.after(ms, () => {
+      if (this.#isStopped) return
+      node.clock.jumpWall(-5_000)
+      const what = this.kill(node, true, 20)
+      if (what !== undefined) this.note('pdLeader', `powerLoss ${what}`)
+    })
+    return `the disk of ${node.name} stalls for ${ms.toFixed(0)} ms`
   }
 
   /** Partitions a node from the other nodes, but not from clients. Sometimes PD's leader can still reach it too. */

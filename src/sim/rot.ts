@@ -51,6 +51,9 @@ export class Rot {
   /** A new process does not know what damage an earlier one found. */
   forget(): void { for (const block of this.#blocks) block.isFound = block.isReported = false }
 
+  /** A compaction reads every block, also one whose rows have since been overwritten. */
+  compact(): void { for (const block of this.#blocks) block.isFound = true }
+
   /** Removes the damage that has not been found. */
   heal(): void { this.#blocks = this.#blocks.filter(block => block.isFound) }
 

@@ -64,6 +64,8 @@ export class SimDisk {
   syncDelayMs = 0
   /** The engine applies nothing before this simulated time. */
   stalledUntil = 0
+  /** Reads that start before this time miss the cache, and take seconds. */
+  slowReadsUntil = 0
   /** The next sync fails. */
   failNextSync = false
   /** Set when a sync has failed, after which the process must exit. */
@@ -187,21 +189,24 @@ export class SimDisk {
       defer: (run: () => void) => { env.post(stallMs() + 0.02 + this.#random.float() * 0.2, run) },
       deferFlush: (run: () => void) => { env.post(this.#random.exponential(this.quality.flushMeanMs), run) },
       get inlineBytesMax() { return inlineBytesMax() },
-      isCold: () => this.#random.chance(coldReadChance),
+      isCold: () => this.#random.chance(coldReadChance) || this.#areReadsSlow(env),
       versions: versionRules,
       onPut: (cf: Cf, key: Uint8Array, value: Uint8Array) => { this.onPut?.(cf, key, value) },
       onIngest: (key: Uint8Array) => { this.onIngest?.(key) },
       isCompacted: () => this.#random.chance(compactedChance),
-      deferRead: (run: () => void) => { env.post(this.#readMs(), run) },
+      deferRead: (run: () => void) => { env.post(this.#readMs(env), run) },
     }
     if (this.#engine === undefined) this.rot = new Rot(this.#engine = new MemEngine(options))
     else this.#engine.reopen(options)
     return this.#engine
   }
 
-  #readMs(): number {
+  #areReadsSlow(env: SimEnv): boolean { return env.node.world.scheduler.now < this.slowReadsUntil }
+
+  #readMs(env: SimEnv): number {
     const { slowReadChance, flushMeanMs } = this.quality
-    if (slowReadChance > 0 && this.#stalls.chance(slowReadChance)) return this.#stalls.between(slowReadMsMax / 3, slowReadMsMax)
+    const isSlow = this.#areReadsSlow(env) || (slowReadChance > 0 && this.#stalls.chance(slowReadChance))
+    if (isSlow) return this.#stalls.between(slowReadMsMax / 3, slowReadMsMax)
     return 0.05 + this.#random.exponential(flushMeanMs)
   }
 

@@ -29,7 +29,7 @@ export class ClientHost {
     for (let loop = 0; loop < this.world.plan.loops; loop++) this.#think(new Map())
     this.#thinkOfTime()
     this.#thinkOfFleeting(this.world.random.fork(`fleeting-${this.node.name}`))
-    this.#thinkOfDeath()
+    this.#thinkOfExpiry()
     // A row that is never rewritten, so no log replay restores it on a replica that lost it. Splits move it to a new region.
     this.#later(1, async () => { await this.write('cold') }, () => {})
   }
@@ -81,8 +81,8 @@ export class ClientHost {
     }
   }
 
-  #thinkOfDeath(): void {
-    this.#later(250, () => this.world.clientCrashes.act(this.client), () => { this.#thinkOfDeath() })
+  #thinkOfExpiry(): void {
+    this.#later(250, () => this.world.expiringValues.act(this.client), () => { this.#thinkOfExpiry() })
   }
 
   async #askTime(): Promise<void> {

@@ -36,6 +36,8 @@ export interface DiskScene {
 const brokenLogMs = 300
 /** Grace period for writes that were already in flight when the store measured its disk. */
 const underWayMs = 200
+const retryMeanMs = 30
+const compactionMeanMs = 2_000
 
 /**
  * Injects corruption and full disks. Only one replica of a region is damaged at a time, so no acknowledged write may be lost. A
@@ -48,7 +50,7 @@ export class DiskFaults {
 
   start(): void {
     const { rot, log, full } = this.scene.plan.diskFaults
-    this.#every('rot', rot, host => this.scene.mayWipe(host.node) ? host.disk.rot?.spoil(this.random) : undefined)
+    this.#every('rot', rot, host => this.scene.mayWipe(host.node) ? this.#corrupt(host) : undefined)
     this.#every('badLog', log, host => this.scene.mayWipe(host.node) ? this.#breakLog(host) : undefined)
     this.#every('diskFull', full, host => this.#fill(host))
   }
@@ -62,10 +64,11 @@ export class DiskFaults {
     }
   }
 
-  #every(kind: string, meanMs: number, strike: (host: Machine) => string | undefined): void {
+  /** A fault that is not possible yet is retried soon: under load, the moments at which every replica is up to date are short. */
+  #every(kind: string, meanMs: number, strike: (host: Machine) => string | undefined, isRetry = false): void {
     if (meanMs === 0) return
     const { scheduler, nemesis, storeHosts } = this.scene
-    scheduler.after(this.random.exponential(meanMs), () => {
+    scheduler.after(this.random.exponential(isRetry ? retryMeanMs : meanMs), () => {
       if (this.#isStopped) return
       const host = this.random.pick(storeHosts)!
       const what = strike(host)
@@ -73,8 +76,15 @@ export class DiskFaults {
         nemesis.counts.set(kind, (nemesis.counts.get(kind) ?? 0) + 1)
         nemesis.note(kind, `${host.node.name}: ${what}`)
       }
-      this.#every(kind, meanMs, strike)
+      this.#every(kind, meanMs, strike, what === undefined && !host.disk.isFull)
     })
+  }
+
+  /** Damage that nothing reads would block all further corruption, so a compaction finds it later. */
+  #corrupt({ disk: { rot } }: Machine): string | undefined {
+    const what = rot?.spoil(this.random)
+    if (what !== undefined) this.scene.scheduler.after(this.random.exponential(compactionMeanMs), () => { rot?.compact() })
+    return what
   }
 
   #breakLog({ node, disk }: Machine): string {

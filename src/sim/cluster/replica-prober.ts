@@ -21,6 +21,9 @@ const file = 'sim/cluster/replica-prober.ts'
 const meanMs = 70
 /** The timeout is longer than a slow disk's delay. */
 const timeoutMs = 8_000
+const slowScanChance = 0.1
+/** The time in which a request reaches a store that is close by. */
+const arrivalMs = 3
 const txnRange = { start: engineKeyOf('t'), end: engineKeyOf('u') }
 
 interface Replica {
@@ -50,6 +53,7 @@ interface Succession {
  */
 export class ReplicaProber {
   readonly #random: SimRandom
+  readonly #slowReads: SimRandom
   readonly #channels = new Map<string, RpcChannel>()
   readonly #scanned: Scanned[] = []
   /** Leaders that were seen unaware of their successor. */
@@ -57,6 +61,7 @@ export class ReplicaProber {
 
   constructor(readonly world: Scene, readonly env: SimEnv, readonly pd: PdClient, readonly replicas: () => readonly Replica[]) {
     this.#random = world.random.fork('replica-prober')
+    this.#slowReads = world.random.fork('slow-scans')
   }
 
   /** Runs until the cluster is healed. */
@@ -78,7 +83,17 @@ export class ReplicaProber {
     const edge = this.#random.pick(['safe ts', 'safe point', 'now'])
     if (edge === 'now') this.#withNow(ts => { this.#scan(replica, ts, 'replica') })
     else if (edge === 'safe ts') this.#scan(replica, host.safeTs(info.region), 'stale')
-    else this.#scan(replica, host.store?.safePoint ?? tsZero, 'replica')
+    else this.#scanAtSafePoint(replica)
+  }
+
+  /** In runs with slow reads, some of these scans last until GC has passed their timestamp. */
+  #scanAtSafePoint(replica: Replica): void {
+    const { plan, scheduler } = this.world
+    const ts = replica.host.store?.safePoint ?? tsZero
+    if (ts !== tsZero && plan.disk.slowReadChance > 0 && this.#slowReads.chance(slowScanChance)) {
+      replica.host.disk.slowReadsUntil = scheduler.now + arrivalMs
+    }
+    this.#scan(replica, ts, 'replica')
   }
 
   #withNow(use: (ts: Ts) => void): void { this.pd.tso(1).then(use, (error: unknown) => { ignore(error, 'PD may be down') }) }

@@ -196,7 +196,7 @@ async function checkQuiet(world: ClusterWorld, runUntil: RunUntil): Promise<void
   if (rate > quietEventsMax + collecting + 1 / gcCheckMs + 1 / splitCheckMs) {
     throw new OracleFailure('little happens in quiet times', file, `${rate.toFixed(3)} events a ms for each process and replica`)
   }
-  const open = world.history.open - world.clientCrashes.deaths
+  const open = world.history.open - world.expiringValues.expiries
   if (open > 0) throw new OracleFailure('each call of a client ends', file, `${open} are open`)
 }
 

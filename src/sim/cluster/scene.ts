@@ -36,7 +36,7 @@ export interface Scene {
   readonly isHealed: boolean
   readonly clients: readonly { stir(): void }[]
   readonly storeHosts: readonly { readonly node: SimNode; readonly identity: { readonly storeId: StoreId } | undefined }[]
-  readonly clientCrashes: { act(client: KarstClient): Promise<void> }
+  readonly expiringValues: { act(client: KarstClient): Promise<void> }
   /** Messages sent by stores and by PD members, kept for late redelivery. */
   readonly letters: LetterBox
   readonly pdLetters: LetterBox

@@ -35,8 +35,9 @@ import { Hosts, nodeIdAt } from './hosts.js'
 import { ClusterOracles } from './oracles.js'
 import { DelayedMessages } from './delayed-messages.js'
 import { Ingester } from './ingester.js'
+import { MemberFaults } from './member-faults.js'
 import { MergeFaults } from './merge-faults.js'
-import { ClientCrashes } from './client-crashes.js'
+import { ExpiringValues } from './expiring-values.js'
 import { PdHost, pdClientPort, pdMembers } from './pd-host.js'
 import { PdAudit } from './pd-audit.js'
 import { PdMembers } from './pd-members.js'
@@ -88,6 +89,7 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
   readonly nemesis: Nemesis
   readonly admin: ClusterAdmin
   readonly #mergeFaults: MergeFaults
+  readonly #memberFaults: MemberFaults
   readonly diskFaults: DiskFaults
   readonly members: readonly PdMember[]
   readonly keys: readonly string[]
@@ -100,7 +102,7 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
   readonly #ingester: Ingester
   readonly pdProber: PdProber
   readonly replicaProber: ReplicaProber
-  readonly clientCrashes: ClientCrashes = new ClientCrashes(this)
+  readonly expiringValues: ExpiringValues = new ExpiringValues(this)
   readonly transactions: Transactions
   /** The client that watches all commits. Present only in runs with transactions. */
   readonly watcher: Watcher | undefined
@@ -162,6 +164,7 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
       this.trace.event({ time: this.scheduler.now, node: 'nemesis', region: 0, kind, detail })
     })
     this.#mergeFaults = new MergeFaults(this)
+    this.#memberFaults = new MemberFaults(this)
     this.admin = new ClusterAdmin(this, merge => { this.#mergeFaults.onMergeRequested(merge) })
     this.diskFaults = new DiskFaults(this, random.fork('disk-faults'))
     const prober = this.#machine('prober').boot()
@@ -382,13 +385,15 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
     if (level !== 'info' && !isTrue) this.complaints.push(`${node.name}: ${event}`)
     if (this.nodes.includes(node) && event !== 'request.slow') this.nemesis.onStep(node, event)
     this.#mergeFaults.onLogged(node, event)
+    this.#memberFaults.onLogged(node, event, fields)
   }
 
-  onFailpoint(_node: SimNode, _name: string): void {
-    if (!everyTurn.test(_name)) this.nemesis.onStep(_node, _name)
-    this.#ingester.onFailpoint(_node, _name)
+  onFailpoint(node: SimNode, name: string): void {
+    if (!everyTurn.test(name)) this.nemesis.onStep(node, name)
+    this.#ingester.onFailpoint(node, name)
+    this.#memberFaults.onFailpoint(node, name)
     if (this.isHealed || this.plan.faults.failpointKill === 0) return
-    if (this.random.chance(this.plan.faults.failpointKill)) throw new NodeKilled(`fail-point ${_name}`)
+    if (this.random.chance(this.plan.faults.failpointKill)) throw new NodeKilled(`fail-point ${name}`)
   }
 
   networkOf(env: SimEnv): Network {

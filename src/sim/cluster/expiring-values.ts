@@ -4,7 +4,7 @@ import { KarstError } from '../../client/errors.js'
 import { OracleFailure } from '../failure.js'
 import type { Scene } from './scene.js'
 
-const file = 'sim/cluster/client-crashes.ts'
+const file = 'sim/cluster/expiring-values.ts'
 /** TTLs are in whole seconds, so a value may live up to a second longer. */
 const roundedMs = 1_000
 
@@ -13,13 +13,13 @@ const roundedMs = 1_000
  * unknown outcome that starts when the TTL ends. Soon after that, no read may return the value. It runs only without wall-clock
  * jumps, because a step back makes an expired value visible again.
  */
-export class ClientCrashes {
+export class ExpiringValues {
   readonly keys = ['m0', 'm1'] as const
   /** value → the time after which no new read may return it */
-  readonly #deadAt = new Map<string, number>()
+  readonly #expiredAt = new Map<string, number>()
 
   /** The number of expiries, which stay open in the history. */
-  deaths = 0
+  expiries = 0
 
   constructor(readonly world: Scene) {}
 
@@ -34,7 +34,7 @@ export class ClientCrashes {
     const key = random.pick(this.keys)!
     const draw = random.float()
     if (draw < 0.35) await this.#write(client, key, random.chance(0.3))
-    else if (draw < 0.4) await this.#said('delete', key, undefined, () => client.raw.delete(key))
+    else if (draw < 0.4) await this.#record('delete', key, undefined, () => client.raw.delete(key))
     else await this.#read(client, key)
   }
 
@@ -46,13 +46,13 @@ export class ClientCrashes {
     // Scheduled before the response arrives: a value that a leader wrote but never acknowledged expires too.
     scheduler.at(scheduler.now + ttlSeconds * 1_000, () => {
       if (hasFailed) return
-      this.deaths++
+      this.expiries++
       history.invoke('cas', key, [name, null])
     })
-    const outcome = await this.#said('write', key, name,
+    const outcome = await this.#record('write', key, name,
       () => isBatch ? raw.batchPut([[key, name]], { ttlSeconds }) : raw.put(key, name, { ttlSeconds }))
     hasFailed = outcome === 'fail'
-    if (outcome === 'ok') this.#deadAt.set(name, scheduler.now + ttlSeconds * 1_000 + roundedMs)
+    if (outcome === 'ok') this.#expiredAt.set(name, scheduler.now + ttlSeconds * 1_000 + roundedMs)
   }
 
   async #read({ raw }: KarstClient, key: string): Promise<void> {
@@ -68,12 +68,12 @@ export class ClientCrashes {
       return end('fail')
     }
     end('ok', value)
-    const deadAt = this.#deadAt.get(value ?? '')
-    if (deadAt === undefined || beganAt <= deadAt) return
-    throw new OracleFailure('nobody reads what has expired', file, `${key} is ${value}, ${Math.round(beganAt - deadAt)} ms after expiry`)
+    const expiredAt = this.#expiredAt.get(value ?? '')
+    if (expiredAt === undefined || beganAt <= expiredAt) return
+    throw new OracleFailure('nobody reads what has expired', file, `${key} is ${value}, ${Math.round(beganAt - expiredAt)} ms after expiry`)
   }
 
-  async #said(f: string, key: string, value: unknown, run: () => Promise<void>): Promise<'ok' | 'fail' | 'info'> {
+  async #record(f: string, key: string, value: unknown, run: () => Promise<void>): Promise<'ok' | 'fail' | 'info'> {
     const end = this.world.history.invoke(f, key, value)
     const outcome = await run().then(() => 'ok' as const, (error: unknown) => {
       if (!(error instanceof KarstError)) throw error
