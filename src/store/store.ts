@@ -169,6 +169,7 @@ class Store implements StoreApi {
       },
       onSplit: (peer, regions) => {
         this.#lifecycle.onSplit(peer, regions)
+        for (const { regionId } of regions) this.#quarantine.inherit(peer, regionId)
         this.#shared.observers.split(regions, peer.state!.appliedIndex)
       },
       onConfChange: (peer, applied) => {
@@ -177,7 +178,11 @@ class Store implements StoreApi {
         if (peer.region !== undefined) this.#shared.observers.members(peer.region)
       },
       sourceOf: (peer, entry) => this.#merges.sourceOf(peer, entry),
-      onMerge: (peer, applied) => { this.#merges.onApplied(peer, applied) },
+      onMerge: (peer, applied) => {
+        const source = applied.kind === 'grown' ? this.#shared.peers.get(applied.taken) : undefined
+        this.#merges.onApplied(peer, applied)
+        this.#quarantine.inherit(source, peer.regionId)
+      },
       onInstall: (peer, work) => { this.#installer.begin(peer, work) },
       onUnreadable: (peer, error) => { this.#onStuck(peer, error) },
       onSnapshotMessage: (peer, message) => { this.#sender.send(peer, message) },

@@ -107,6 +107,11 @@ export class Quarantine {
     this.#shared.timetable.plan(peer)
   }
 
+  /** Call it when a split or a merge has given rows of `from` to region `to`. The engine reports a damaged file only once. */
+  inherit(from: Peer | undefined, to: RegionId): void {
+    if (from?.isDamaged === true) this.take(this.#shared.peers.get(to), `it has rows of the damaged replica of region ${from.regionId}`)
+  }
+
   /** Transfers leadership away from a damaged replica. */
   treat(peer: Peer): void {
     if (peer.isLeader && !peer.isSoleVoter && peer.node.leadTransferee === 0) this.#ports.handOver(peer, peer.isStuck)

@@ -7,9 +7,11 @@ import { damagedDownSeconds } from '../../../src/common/region.js'
 import { Cf } from '../../../src/engine/api.js'
 import { BatchWriter } from '../../../src/engine/batch-writer.js'
 import type { MemEngine } from '../../../src/engine/mem-engine.js'
+import { MessageType } from '../../../src/raft/types.js'
 import { regionKey } from '../../../src/store/apply/state-records.js'
 import { StoreCluster, stored, swap } from '../kit.js'
 import type { Machine } from '../kit.js'
+import { Stores } from '../situation-kit.js'
 
 /** From now on this row cannot be read on this machine, nor can whatever a scan finds around it. */
 function rot({ engine }: Machine, cf: Cf, key: Uint8Array): void {
@@ -57,6 +59,37 @@ t.test('the alarm for a damaged file stays until the engine has removed it', t =
   engine!.dropFiles = () => {}
   cluster.world.runFor(5_000)
   t.equal(store!.metrics()['engine_damaged_files'], 0)
+  t.end()
+})
+
+/** Store 3 finds a damaged file that holds only the key `b`. */
+function damageFollower(stores: Stores): void {
+  const found = [{ cf: Cf.Default, file: '/000012.sst', smallest: utf8('b'), largest: utf8('b'), reason: 'checksum' }]
+  stores.on(3).engine!.damages = () => found.splice(0)
+  stores.must('the damage is found', () => stores.figure('store_peers_damaged') === 1)
+}
+
+const isReported = (stores: Stores, id: number): boolean => stores.world.until(() =>
+  stores.beats.get(regionId(id))?.downPeers.some(down => down.peer.storeId === 3 && down.downSeconds === damagedDownSeconds) === true, 10_000)
+
+t.test('a region that is split from a damaged replica is reported too', t => {
+  const stores = new Stores(3)
+  stores.mustPut('b', '1')
+  damageFollower(stores)
+  t.ok(isReported(stores, stores.splitOff('m')))
+  t.end()
+})
+
+t.test('a region that takes over the rows of a damaged replica in a merge is reported', t => {
+  const stores = new Stores(3)
+  stores.mustPut('b', '1')
+  const source = stores.splitOff('m')
+  // A leader that knows of the damage would refuse the merge.
+  stores.keeps = ({ from, message }) => from.storeId === 3 && message.type === MessageType.HeartbeatResponse
+  damageFollower(stores)
+  stores.merge(source, 1)
+  stores.keeps = undefined
+  t.ok(isReported(stores, 1))
   t.end()
 })
 
