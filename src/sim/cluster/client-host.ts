@@ -11,6 +11,7 @@ import type { Scene } from './scene.js'
 const file = 'sim/cluster/client-host.ts'
 const clientTimeoutMs = 4_000
 const lateMsMax = 100
+const fleetingKeys = 30
 
 const textOf = (bytes: Uint8Array | undefined): string | null => bytes === undefined ? null : fromUtf8(bytes)
 /** A value is a name plus padding. Only the name goes into the history. */
@@ -47,6 +48,19 @@ export class ClientHost {
     })
   }
 
+  /** Sends a conditional write to every key with a TTL, so that each replica has to read those rows while it applies. */
+  putAllIfAbsent(): void {
+    const { world, node } = this
+    const env = node.env!
+    env.post(0, () => {
+      for (let at = 0; at < fleetingKeys && !this.#isStopped; at++) {
+        world.watch(node, env, this.client.raw.putIfAbsent(`t${at}`, this.#fresh().value).catch((error: unknown) => {
+          if (!(error instanceof KarstError)) throw error
+        }))
+      }
+    })
+  }
+
   #later(meanMs: number, run: () => Promise<void>, next: () => void): void {
     const { world } = this
     world.scheduler.after(world.random.exponential(meanMs), () => {
@@ -70,7 +84,7 @@ export class ClientHost {
 
   /** Writes rows with TTLs, which stay out of the history. RegionAudit checks that all replicas agree on them. */
   async #writeFleeting(random: SimRandom): Promise<void> {
-    const key = `t${random.below(30)}`
+    const key = `t${random.below(fleetingKeys)}`
     const { value } = this.#fresh()
     const ttl = { ttlSeconds: random.below(4) }
     try {

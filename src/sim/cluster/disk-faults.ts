@@ -28,6 +28,7 @@ export interface DiskScene {
   readonly scheduler: Scheduler
   readonly nemesis: Nemesis
   readonly storeHosts: readonly Machine[]
+  readonly clients: readonly { putAllIfAbsent(): void }[]
   /** True if the cluster would keep every acknowledged write without this machine's data. */
   mayWipe(node: SimNode): boolean
 }
@@ -80,10 +81,12 @@ export class DiskFaults {
     })
   }
 
-  /** Damage that nothing reads would block all further corruption, so a compaction finds it later. */
+  /** Conditional writes may meet the damage at once. A compaction finds it later, or it would block all further corruption. */
   #corrupt({ disk: { rot } }: Machine): string | undefined {
     const what = rot?.spoil(this.random)
-    if (what !== undefined) this.scene.scheduler.after(this.random.exponential(compactionMeanMs), () => { rot?.compact() })
+    if (what === undefined) return undefined
+    this.scene.scheduler.after(this.random.exponential(compactionMeanMs), () => { rot?.compact() })
+    if (this.random.chance(0.5)) this.scene.clients[0]?.putAllIfAbsent()
     return what
   }
 
