@@ -30,6 +30,7 @@ import { Operators } from './heartbeat/operators.js'
 import { Peer } from './peer/peer.js'
 import type { PeerContext } from './peer/peer.js'
 import { PeerTicks } from './peer/peer-ticks.js'
+import { countRefused } from './peer/refused-messages.js'
 import { onRoleChange } from './peer/role-change.js'
 import { Quarantine } from './health/quarantine.js'
 import { Recovery, writeFirstRegion } from './recovery/recovery.js'
@@ -438,17 +439,10 @@ class Store implements StoreApi {
     const damaged = peer.damaged.size
     this.#hibernation.disturb(peer, envelope.message)
     const mistake = peer.step(envelope)
-    if (mistake === undefined) {
-      this.#hibernation.heard(peer, envelope)
-      this.#turn.lazyFollowers.onMessage(peer, envelope.message)
-      if (peer.damaged.size > damaged) this.#heartbeats.changed(peer)
-      return
-    }
-    const { counters, env } = this.#shared
-    const { from, message } = envelope
-    if (counters.messagesRefused++ % 1_000 > 0) return
-    const { type, term } = message
-    env.log('warn', 'raft.refused', { region: peer.regionId, from: from.peerId, store: from.storeId, type, term, mistake })
+    if (mistake !== undefined) return countRefused(this.#shared, envelope, mistake)
+    this.#hibernation.heard(peer, envelope)
+    this.#turn.lazyFollowers.onMessage(peer, envelope.message)
+    if (peer.damaged.size > damaged) this.#heartbeats.changed(peer)
   }
 
   #onInstalled(peer: Peer): void {
