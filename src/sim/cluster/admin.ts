@@ -57,6 +57,7 @@ export class ClusterAdmin {
     const wanted = [...new Set(Array.from({ length: random.chance(0.2) ? 2 : 1 }, () => random.pick(texts)!))].sort()
     const splitKeys = wanted.map(text => isOfTxns ? engineKeyOfTxn(text) : engineKeyOf(wireKeyOfText(0, text)))
     this.#note(`split at ${wanted.join(' ')}`, region.regionId)
+    this.world.splitFaults.onSplitRequested(region.regionId)
     if (random.chance(0.5)) {
       this.#operator({ kind: 'splitRegion', regionId: region.regionId, epoch: region.epoch, keys: splitKeys })
       return

@@ -11,7 +11,7 @@ export class NoisyLinks implements RaftLinks {
   readonly #noise: RaftNoise
 
   constructor(env: SimEnv, readonly inner: RaftLinks, noise: RaftNoise, readonly tap: (envelope: RaftEnvelope, to: StoreId) => void,
-    readonly isHealed: () => boolean) {
+    readonly isHealed: () => boolean, readonly isLost?: (envelope: RaftEnvelope, to: StoreId) => boolean) {
     this.#env = env
     this.#noise = noise
   }
@@ -19,6 +19,7 @@ export class NoisyLinks implements RaftLinks {
   send(to: StoreId, envelope: RaftEnvelope): boolean {
     this.tap(envelope, to)
     if (this.isHealed()) return this.inner.send(to, envelope)
+    if (this.isLost?.(envelope, to) === true) return true
     const { random } = this.#env
     const { loss, duplicate } = this.#noise
     if (duplicate > 0 && random.float() < duplicate) this.#again(to, envelope)

@@ -37,6 +37,7 @@ export interface Scene {
   readonly clients: readonly { stir(): void }[]
   readonly storeHosts: readonly { readonly node: SimNode; readonly identity: { readonly storeId: StoreId } | undefined }[]
   readonly expiringValues: { act(client: KarstClient): Promise<void> }
+  readonly splitFaults: { onSplitRequested(regionId: RegionId): void; isLost(regionId: RegionId, to: StoreId): boolean }
   /** Messages sent by stores and by PD members, kept for late redelivery. */
   readonly letters: LetterBox
   readonly pdLetters: LetterBox

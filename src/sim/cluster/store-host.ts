@@ -73,7 +73,8 @@ export class StoreHost {
       onSuperseded: id => { world.fatal(node, env, new Error(`store ${id} has been superseded, and has one folder`)) },
       worsen: links => {
         this.links = links
-        return new NoisyLinks(env, links, world.plan.raft, (envelope, to) => { this.#onSent(envelope, to) }, () => world.isHealed)
+        return new NoisyLinks(env, links, world.plan.raft, (envelope, to) => { this.#onSent(envelope, to) }, () => world.isHealed,
+          (envelope, to) => world.splitFaults.isLost(envelope.regionId, to))
       },
     })
     await assembly.listen(this.address)

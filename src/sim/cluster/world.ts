@@ -53,6 +53,7 @@ import { checkTiling } from './region-audit.js'
 import { RegionChecker } from './region-checker.js'
 import { ReplicaProber } from './replica-prober.js'
 import type { Scene } from './scene.js'
+import { SplitFaults } from './split-faults.js'
 import { StoreHost } from './store-host.js'
 import { Times } from './times.js'
 import { Transactions } from './transactions.js'
@@ -90,6 +91,7 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
   readonly admin: ClusterAdmin
   readonly #mergeFaults: MergeFaults
   readonly #memberFaults: MemberFaults
+  readonly splitFaults: SplitFaults
   readonly diskFaults: DiskFaults
   readonly members: readonly PdMember[]
   readonly keys: readonly string[]
@@ -165,6 +167,7 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
     })
     this.#mergeFaults = new MergeFaults(this)
     this.#memberFaults = new MemberFaults(this)
+    this.splitFaults = new SplitFaults(this)
     this.admin = new ClusterAdmin(this, merge => { this.#mergeFaults.onMergeRequested(merge) })
     this.diskFaults = new DiskFaults(this, random.fork('disk-faults'))
     const prober = this.#machine('prober').boot()
