@@ -19,11 +19,11 @@ const root = join(dirname(fileURLToPath(import.meta.url)), '..')
 const seedMsMax = 180_000
 
 /** In a process of its own: says which seed it is at, then what it came to. */
-async function work({ bundle, levels, from, seeds, disksFail }) {
+async function work({ bundle, runs, disksFail }) {
   const planted = await import(pathToFileURL(bundle).href)
   const clean = await import(pathToFileURL(join(root, 'dist/src/sim/run.js')).href)
   const options = { untilMs: undefined, print: undefined, disksFail }
-  for (const level of levels) {
+  for (const { level, from, seeds } of runs) {
     for (let seed = from; seed < from + seeds; seed++) {
       process.send({ level, seed })
       const { failure } = await planted.runSeed(level, { ...options, seed })
@@ -36,7 +36,7 @@ async function work({ bundle, levels, from, seeds, disksFail }) {
 }
 
 /** @returns where the plant was found; no seed: nowhere */
-function hunt(bundle, levels, { from, seeds, disksFail }) {
+function hunt(bundle, runs, disksFail) {
   return new Promise(done => {
     const worker = fork(fileURLToPath(import.meta.url), ['--worker'])
     let found
@@ -60,7 +60,7 @@ function hunt(bundle, levels, { from, seeds, disksFail }) {
       clearTimeout(timer)
       done(found ?? { ...at, rule: `the simulator itself ended (${signal ?? code})` })
     })
-    worker.send({ bundle, levels, from, seeds, disksFail })
+    worker.send({ bundle, runs, disksFail })
   })
 }
 
@@ -92,7 +92,9 @@ async function huntOne(plant, folder, flags) {
   }
   const started = performance.now()
   const levels = flags.level === undefined ? levelsOf(plant) : [flags.level]
-  const { isOver, ...found } = await hunt(bundle, levels, { from: Number(flags.from), seeds: Number(flags.seeds), disksFail: plant.disks || flags.disks === true })
+  const runs = levels.map(level => ({ level, from: Number(flags.from ?? 1), seeds: Number(flags.seeds) }))
+  if (flags.from === undefined && levels.includes(plant.known?.level)) runs.unshift(plant.known)
+  const { isOver, ...found } = await hunt(bundle, runs, plant.disks || flags.disks === true)
   const seconds = ((performance.now() - started) / 1_000).toFixed(1)
   return isOver ? { status: 'not found', level: levels.join('+'), seconds } : { status: 'found', ...found, seconds }
 }
@@ -112,7 +114,7 @@ async function main() {
   const { values: flags, positionals: names } = parseArgs({
     allowPositionals: true,
     options: {
-      dir: { ...text, default: ownPlants }, seeds: { ...text, default: '300' }, from: { ...text, default: '1' }, jobs: { ...text, default: '2' },
+      dir: { ...text, default: ownPlants }, seeds: { ...text, default: '300' }, from: text, jobs: { ...text, default: '2' },
       level: text, seed: text, log: { type: 'boolean' }, json: { type: 'boolean' },
       disks: { type: 'boolean' },
     },

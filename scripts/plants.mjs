@@ -4,6 +4,8 @@
 //   what = "a leader commits an entry of an older term by counting replicas"
 //   oracle = "a leader counts replicas only …"      the rule that should break; may be absent
 //   disks = true                                    it shows only where disks fail, too (`karst sim --disks`)
+//   seed = 1697                                     a seed that found it, which is tried first; may be absent
+//   level = "raft"                                  the level of that seed; absent: cluster
 //   [[change]]                                      one or more, made in this order
 //   file = "src/raft/raft-replication.ts"           from the root; TypeScript of src/ is hunted in the simulator, native/mvcc/* by its differential test
 //   find = '''exact text that is there once'''
@@ -33,9 +35,12 @@ function readPlant(path) {
     mistake(`line ${error.lineNumber ?? '?'}: ${error.message}`)
     return plant
   }
-  for (const key of Object.keys(said)) if (!['name', 'what', 'oracle', 'disks', 'change'].includes(key)) mistake(`nobody knows the key ${key}`)
+  for (const key of Object.keys(said)) if (!['name', 'what', 'oracle', 'disks', 'seed', 'level', 'change'].includes(key)) mistake(`nobody knows the key ${key}`)
   for (const key of ['name', 'what', 'oracle']) if (typeof said[key] === 'string') plant[key] = said[key]
   plant.disks = said.disks === true
+  if (Number.isSafeInteger(said.seed) && said.seed >= 0) plant.known = { level: said.level ?? 'cluster', from: said.seed, seeds: 1 }
+  else if (said.seed !== undefined) mistake('seed must be a whole number, 0 or greater')
+  if (![undefined, 'raft', 'cluster'].includes(said.level)) mistake('level must be "raft" or "cluster"')
   if (!Array.isArray(said.change) || said.change.length === 0) mistake('there is no [[change]]')
   else for (const { file, find, put = '' } of said.change) {
     if ([file, find, put].every(text => typeof text === 'string') && find !== '') plant.changes.push({ file, find, put })

@@ -1,6 +1,6 @@
 // Bugs on purpose are found, by the rule that forbids them. `npm run sim:plants` hunts all of them.
 import { spawnSync } from 'node:child_process'
-import { mkdtempSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
@@ -8,6 +8,7 @@ import t from 'tap'
 import { isLong } from '../long.js'
 
 const hunter = fileURLToPath(new URL('../../../scripts/hunt-plants.mjs', import.meta.url))
+const plants = fileURLToPath(new URL('../../../test/plants', import.meta.url))
 
 interface Hunted {
   readonly name: string
@@ -36,6 +37,14 @@ t.test('raft level: each is found by the rule that its file names, and its seed 
     t.equal(rule, oracle, `${name}: ${what}`)
     t.equal(cleanRule, undefined)
   }
+})
+
+t.test('the seed in a bug\'s file is tried first, unless --from is given', async t => {
+  const folder = mkdtempSync(join(tmpdir(), 'plants-'))
+  t.teardown(() => { rmSync(folder, { recursive: true }) })
+  writeFileSync(join(folder, 'known.toml'), readFileSync(join(plants, 'P1.toml'), 'utf8').replace(/^seed = \d+$/m, 'seed = 7'))
+  t.match(hunt('--dir', folder, '--level', 'raft', '--seeds', '60'), [{ status: 'found', seed: 7 }])
+  t.match(hunt('--dir', folder, '--level', 'raft', '--seeds', '60', '--from', '1'), [{ status: 'found', seed: 1 }])
 })
 
 t.test('cluster level: some that are found soon', async t => {
@@ -67,8 +76,10 @@ t.test('external injected bugs: one is caught, and each invalid file is explaine
   plant('native', change('native/common/modules.h', '#pragma once'))
   plant('broken', 'what = ')
   plant('empty', 'what = "nothing"')
+  plant('seedless', `seed = "one"\n${change('src/raft/raft-log.ts', 'x')}`)
   const all = new Map(hunt('--dir', folder, '--level', 'raft', '--seeds', '40').map(one => [one.name, one]))
-  t.equal(all.size, 6)
+  t.equal(all.size, 7)
+  t.match(all.get('seedless')?.mistakes, [/seed must be a whole number/])
   t.match(all.get('moved')?.mistakes, [/has this text 0 times, not once: what nobody wrote/])
   t.match(all.get('nowhere')?.mistakes, [/there is no src\/raft\/no-such-file.ts/])
   t.match(all.get('broken')?.mistakes, [/line 1/])
