@@ -13,7 +13,7 @@ import type { Feature } from '../wire/features.js'
 import { localTtlClock } from './api.js'
 import type { Checksum, StoreConfig, StoreDependencies, SuspectReplica, TtlClock } from './api.js'
 import { Applier } from './apply/applier.js'
-import type { ChildAction } from './apply/applier.js'
+import type { ApplierPorts } from './apply/applier.js'
 import { Elections } from './peer/elections.js'
 import { Flushes } from './apply/flushes.js'
 import { LeaderChoice } from './peer/leader-choice.js'
@@ -151,7 +151,7 @@ export class StoreShared {
   /** An entry of a consistency check is being applied; see CheckPoints. */
   onCheckPoint: (region: Region, entry: Entry) => void = () => {}
 
-  constructor(readonly deps: StoreDependencies, childAction: (child: Region) => ChildAction, resume: (peer: Peer) => void) {
+  constructor(readonly deps: StoreDependencies, childAction: ApplierPorts['childAction'], resume: (peer: Peer) => void) {
     this.env = deps.env
     this.config = deps.config
     this.ttlClock = deps.ttlClock ?? localTtlClock(deps.env)

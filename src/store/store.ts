@@ -95,7 +95,7 @@ class Store implements StoreApi {
   constructor(deps: StoreDependencies) {
     const mistakes = validateStoreConfig(deps.config)
     if (mistakes.length > 0) throw new Error(`store configuration: ${mistakes.join('; ')}`)
-    const shared = new StoreShared(deps, child => this.#lifecycle.childAction(child), peer => { this.#turn.markDirty(peer) })
+    const shared = new StoreShared(deps, (...asked) => this.#lifecycle.childAction(...asked), peer => { this.#turn.markDirty(peer) })
     this.#shared = shared
     this.#pressure = new WritePressure(deps.config)
     this.#context = {

@@ -72,8 +72,8 @@ export type Applied =
   | { readonly kind: 'unreadable'; readonly error: StorageError }
 
 /**
- * What a split does with a new region on this store. Usually it is created. During replay after a crash, the store may know
- * that its peer was removed later, and then the split deletes its rows at once.
+ * What a split does with a new region on this store. Usually it is created. If its peer was destroyed or replaced before
+ * the store got to the split, the split deletes its rows at once.
  */
 export type ChildAction = 'create' | 'gone'
 
@@ -98,7 +98,7 @@ interface Mark {
 export interface ApplierPorts {
   readonly engine: Engine
   readonly evaluator: ApplyEvaluator
-  readonly childAction: (child: Region) => ChildAction
+  readonly childAction: (child: Region, isReplay: boolean) => ChildAction
   readonly diskTimes?: DiskTimes | undefined
   /** Called before the rows of a range are deleted, while their size can still be measured. */
   readonly onClearing?: (range: Pick<Region, 'startKey' | 'endKey'>) => void
@@ -361,7 +361,7 @@ export class Applier {
       startKey = endKey
     }
     for (const child of regions) {
-      if (this.#ports.childAction(child) === 'create') writeNewRegion(this.#writer, child, inheritedFacts(state.merge))
+      if (this.#ports.childAction(child, this.#isReplaying) === 'create') writeNewRegion(this.#writer, child, inheritedFacts(state.merge))
       else this.deleteRows(this.#writer, child)
     }
     state.region = { ...old, startKey, epoch }

@@ -15,7 +15,7 @@ import { StalePeers } from './stale-peers.js'
 import { changeText } from './members.js'
 import { freshHardState, Peer } from '../peer/peer.js'
 import type { PeerContext } from '../peer/peer.js'
-import { initialHardState } from '../recovery/recovery.js'
+import { hasLogSinceSplit, initialHardState } from '../recovery/recovery.js'
 import type { StoreShared } from '../shared.js'
 import { decodeLogRecord, encodeLogRecord } from '../apply/state-records.js'
 import type { DestroyedPeer, LogRecord } from '../apply/state-records.js'
@@ -205,16 +205,17 @@ export class Lifecycle {
     for (const region of regions.slice(0, -1)) {
       env.log('info', 'region.split', { region: parent.regionId, new: region.regionId, version: region.epoch.version })
       const self = peerOnStore(region, this.#shared.deps.storeId)
-      if (self !== undefined && this.childAction(region) === 'create') this.#createRegion(parent, region, self)
+      if (self !== undefined && this.childAction(region, false) === 'create') this.#createRegion(parent, region, self)
     }
     this.#onChanged(parent)
   }
 
   /** Whether a split should create its child on this store. Not if the child's peer was destroyed or replaced by a newer one. */
-  childAction(child: Region): ChildAction {
+  childAction(child: Region, isReplay: boolean): ChildAction {
     const self = peerOnStore(child, this.#shared.deps.storeId)
     if (self === undefined) return 'gone'
     const tombstone = this.#tombstoneOf(child.regionId)
+    if (isReplay && tombstone?.peerId === self.peerId && hasLogSinceSplit(this.#shared.log, child.regionId)) return 'create'
     // A peer that was merged must be created again: a replay of this split will also replay the merge, which needs its rows.
     const goneId = tombstone === undefined || tombstone.into !== undefined ? 0 : tombstone.peerId
     const later = Math.max(goneId, (this.#shared.peers.get(child.regionId)?.peerId ?? 1) - 1)

@@ -61,6 +61,12 @@ export function initialHardState(log: RaftLog, batch: LogBatch, region: Region, 
 }
 
 /**
+ * Whether a split has created this region's peer here, and its log is still complete. A replay of that split must then recreate the
+ * peer even if it has a tombstone, because its log may hold further splits. It is destroyed again after the replay.
+ */
+export function hasLogSinceSplit(log: RaftLog, id: RegionId): boolean { return log.region(id)?.truncatedIndex === initialApplied.index }
+
+/**
  * Makes the state of a cluster's first region durable in the engine; call it before `writeFirstRegion`. The log describes that region
  * only until a tombstone or a snapshot replaces its record, and recovery needs the description to replay the region's splits.
  */
@@ -340,14 +346,16 @@ export class Recovery {
   }
 
   #createRegion(children: readonly Region[], parent: MergeFacts, open: Set<ReplicaState>): void {
-    const { deps } = this.#shared
+    const { deps, log } = this.#shared
     for (const region of children) {
       const self = peerOnStore(region, deps.storeId)
       if (self === undefined) continue
       const record = this.#records.get(region.regionId)
       const isGone = record?.state === 'tombstone' && record.peerId >= self.peerId
-      // Skip a destroyed peer, but recreate a merged one: the target's replay absorbs it again, or it is destroyed afterwards.
-      if (isGone && record.into === undefined) continue
+      // Skip a peer that was destroyed before this split. Recreate a merged one: the target's replay absorbs it again, or it is
+      // destroyed afterwards.
+      const hasRun = record?.peerId === self.peerId && hasLogSinceSplit(log, region.regionId)
+      if (isGone && record.into === undefined && !hasRun) continue
       if (!isGone) this.#writeInitialState(region, self.peerId)
       const state = this.#shared.applier.createRegion(region, parent)
       this.#states.set(region.regionId, state)
