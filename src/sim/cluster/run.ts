@@ -149,7 +149,7 @@ async function endBalancing(world: ClusterWorld, runUntil: RunUntil): Promise<vo
   }
 }
 
-/** Checks that splits and merges end, although one may trigger another after a delay. */
+/** Checks that splits, merges and moves end. One may trigger another after a delay, and a move to a distant zone takes seconds. */
 async function comeToRest(world: ClusterWorld, runUntil: RunUntil): Promise<void> {
   const { scheduler, plan } = world
   const { mergeScheduleLimit = 0, splitMergeIntervalMs = 0 } = plan.pd
@@ -158,10 +158,16 @@ async function comeToRest(world: ClusterWorld, runUntil: RunUntil): Promise<void
   for (const untilMs = scheduler.now + convergeMsMax; ;) {
     const before = borders()
     await runUntil(scheduler.now + settleMs + (isMerging ? 2 * splitMergeIntervalMs : 0))
-    if (borders() === before && !isMergeDue(world)) return
+    if (borders() === before && !isMergeDue(world) && !isMoving(world)) return
     if (scheduler.now > untilMs) throw new OracleFailure('splits and merges come to an end', file, `${before}; then ${borders()}`)
   }
 }
+
+const operatorsOf = ({ pdHosts }: ClusterWorld): number => pdHosts.reduce((sum, { pd }) => sum + (pd?.leadership?.operators.size ?? 0), 0)
+
+/** PD has no operator while a new learner catches up. Only placement rules ask for permanent learners. */
+const isMoving = (world: ClusterWorld): boolean => operatorsOf(world) > 0
+  || (world.plan.placement === undefined && world.leaders().some(({ region }) => region.peers.some(peer => peer.role !== 'voter')))
 
 /** PD retries a failed merge after a back-off that is longer than `settleMs`. */
 function isMergeDue(world: ClusterWorld): boolean {
@@ -236,7 +242,7 @@ function unconverged(world: ClusterWorld): string | undefined {
     const left = leftoversOf(host)
     if (left !== undefined) return left
   }
-  const operators = world.pdHosts.reduce((sum, host) => sum + (host.pd?.leadership?.operators.size ?? 0), 0)
+  const operators = operatorsOf(world)
   return operators === 0 ? undefined : `PD has ${operators} operators in progress`
 }
 
