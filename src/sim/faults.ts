@@ -210,6 +210,12 @@ export class Nemesis {
     return `${node.name}${lost === undefined ? '' : ` kept ${lost.kept} of ${lost.pending} un-synced`}`
   }
 
+  /** Like `kill`, for a targeted fault: the trace gets an event of this `kind`. */
+  killFor(kind: string, node: SimNode, power: boolean, downMeanMs: number): void {
+    const what = this.kill(node, power, downMeanMs)
+    if (what !== undefined) this.note(kind, what)
+  }
+
   /** Kills the processes of one host, and restarts them together. */
   killHost(nodes: readonly SimNode[], power: boolean, downMs: number): void {
     for (const node of nodes.filter(one => one.isAlive)) {
@@ -341,8 +347,7 @@ export class Nemesis {
     this.scheduler.after(ms, () => {
       if (this.#isStopped) return
       node.clock.jumpWall(-5_000)
-      const what = this.kill(node, true, 20)
-      if (what !== undefined) this.note('pdLeader', `powerLoss ${what}`)
+      this.killFor('pdLeader', node, true, 20)
     })
     return `the disk of ${node.name} stalls for ${ms.toFixed(0)} ms`
   }

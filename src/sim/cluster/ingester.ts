@@ -53,9 +53,7 @@ export class Ingester {
   }
 
   #kill(node: SimNode, downMeanMs: number): void {
-    const { nemesis } = this.world
-    const what = this.#isStopped ? undefined : nemesis.kill(node, this.#random.chance(0.5), downMeanMs)
-    if (what !== undefined) nemesis.note('ingest', what)
+    if (!this.#isStopped) this.world.nemesis.killFor('ingest', node, this.#random.chance(0.5), downMeanMs)
   }
 
   /**

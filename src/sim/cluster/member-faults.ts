@@ -31,9 +31,6 @@ export class MemberFaults {
   #mayKill(node: SimNode, afterMs: number): void {
     if (!this.#isOn || !this.#random.chance(killChance)) return
     const { world } = this
-    world.scheduler.after(afterMs, () => {
-      const what = world.isHealed ? undefined : world.nemesis.kill(node, false, downMeanMs)
-      if (what !== undefined) world.nemesis.note('members', what)
-    })
+    world.scheduler.after(afterMs, () => { if (!world.isHealed) world.nemesis.killFor('members', node, false, downMeanMs) })
   }
 }

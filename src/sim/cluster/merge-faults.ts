@@ -98,9 +98,6 @@ export class MergeFaults {
   /** Kills the node when the log has the source's tombstone but the engine has not flushed. */
   #kill(node: SimNode): void {
     const { world } = this
-    world.scheduler.after(this.#random.exponential(1), () => {
-      const what = world.isHealed ? undefined : world.nemesis.kill(node, false, 50)
-      if (what !== undefined) world.nemesis.note('merge', what)
-    })
+    world.scheduler.after(this.#random.exponential(1), () => { if (!world.isHealed) world.nemesis.killFor('merge', node, false, 50) })
   }
 }
