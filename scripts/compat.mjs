@@ -56,7 +56,8 @@ function killInTurn({ pd, stores }) {
       process.kill(node.pid, 'SIGKILL')
       kills++
       await sleep(downMs)
-      const again = spawn(program, args, { stdio: ['pipe', 'ignore', 'ignore'] })
+      // That flag needs the playground as the parent process.
+      const again = spawn(program, args.filter(arg => arg !== '--in-playground'), { stdio: ['pipe', 'ignore', 'ignore'] })
       own.add(again)
       node.pid = again.pid
     }
