@@ -86,6 +86,8 @@ export interface Txns extends RangeReads {
   readonly ingestGuards: IngestGuards
   /** The timestamp up to which the local replica serves reads without contacting the leader; 0 if there is none. */
   safeTs(region: Region): Ts
+  /** The term of the leader that confirmed `safeTs`. A replica that missed an election can have it from a later leader. */
+  safeTsTerm(region: Region): number
   /**
    * Checks a region that this store recently led for old locks, without sending messages or waking it from hibernation.
    * @param done  gets true if no transaction that began at or before `maxTs` has a lock there
@@ -101,7 +103,7 @@ export function openTxns(ports: TxnPorts): Txns {
   const service = new TxnService(ports)
   return {
     handlers: handlersOf(service), safeTs: region => service.safe.of(region).ts, resolved: () => service.rounds.report(),
-    pdView: () => service.pdView(), ingestGuards: service.ingestGuards(),
+    safeTsTerm: region => service.safe.of(region).leaderTerm, pdView: () => service.pdView(), ingestGuards: service.ingestGuards(),
     isFree: (region, maxTs, done) => { service.isFree(region, maxTs, done) },
     openRanges: (read, outcomes) => { service.openRanges(read, outcomes) },
     metrics: () => ({

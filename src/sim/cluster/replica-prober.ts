@@ -103,8 +103,8 @@ export class ReplicaProber {
     for (const { host, info: { region, peerId, term } } of leaders) {
       const successors = leaders.filter(({ info }) => info.region.regionId === region.regionId && info.term > term)
       if (successors.length === 0) continue
-      // A safe timestamp that a successor has reached too may have come from the successor, and is valid.
-      const isOwn = successors.every(one => one.host.safeTs(region) < host.safeTs(region))
+      // A safe timestamp that came from a later leader is valid.
+      const isOwn = host.safeTsTerm(region) <= term
       const known = this.#deposed.get(peerId)
       if (known === undefined || known.term <= term) {
         const succession: Succession = { term: successors[0]!.info.term, ts: undefined }

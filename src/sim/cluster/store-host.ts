@@ -40,6 +40,7 @@ export class StoreHost {
   get identity(): StoreIdentity | undefined { return this.#assembly?.identity }
   get address(): string { return `${this.node.name}:${firstPort + this.#generation}` }
   safeTs(region: Region): Ts { return this.#assembly?.txns?.safeTs(region) ?? tsZero }
+  safeTsTerm(region: Region): number { return this.#assembly?.txns?.safeTsTerm(region) ?? 0 }
 
   /** Called when the process has ended. The identity stays available. */
   ended(): void { if (this.#assembly !== undefined) this.#assembly.store = undefined }

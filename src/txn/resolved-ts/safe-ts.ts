@@ -29,6 +29,8 @@ interface Fact {
   readonly version: number
   readonly ts: Ts
   readonly index: LogIndex
+  /** The term of the leader that confirmed it. */
+  readonly leaderTerm: number
 }
 
 interface Known {
@@ -38,7 +40,7 @@ interface Known {
   readonly before: Fact
 }
 
-const nothing: Fact = { version: 0, ts: tsZero, index: logIndex(0) }
+const nothing: Fact = { version: 0, ts: tsZero, index: logIndex(0), leaderTerm: 0 }
 
 /**
  * The safe timestamps of this store's replicas, up to which they serve reads without contacting the leader. Leaders send the
@@ -112,8 +114,8 @@ export class SafeTs implements RegionObserver {
   }
 }
 
-function factOf({ source, change: { version, ts, index, isOpen }, before }: Known): Fact {
+function factOf({ source, change: { term, version, ts, index, isOpen }, before }: Known): Fact {
   const now = isOpen && source.closedTs > ts ? source.closedTs : ts
   const isNewer = version > before.version ? now > tsZero : now > before.ts
-  return isNewer ? { version, ts: now, index: logIndex(index) } : before
+  return isNewer ? { version, ts: now, index: logIndex(index), leaderTerm: term } : before
 }

@@ -207,3 +207,20 @@ t.test('a deposed leader is disputed in every round, also by a store that follow
   for (const sequence of [1, 2]) t.same(tell(1, sequence, 6), { ok: true, value: { doubted: [1] } })
   t.end()
 })
+
+t.test('a safe timestamp names the term of the leader that confirmed it', t => {
+  const safe = new SafeTs({ termOf: () => term(6) })
+  const region = { regionId: regionId(1), epoch: { version: 1, confVer: 1 } }
+  const tell = (from: number, sequence: number, inTerm: number, ts: bigint): unknown => {
+    safe.learn({
+      sequence, isAll: sequence === 1, closedTs: tsZero,
+      changes: [{ regionId: regionId(1), term: inTerm, version: 1, index: 9, ts: ts as Ts, isOpen: false }],
+    }, storeId(from))
+    return [safe.of(region).ts, safe.of(region).leaderTerm]
+  }
+  t.same(tell(1, 1, 6, 100n), [100n, 6])
+  t.same(tell(2, 1, 7, 0n), [100n, 6], 'a successor that has confirmed nothing yet')
+  t.same(tell(2, 2, 7, 200n), [200n, 7])
+  t.same(tell(1, 2, 6, 300n), [200n, 7], 'the deposed leader is ignored')
+  t.end()
+})
