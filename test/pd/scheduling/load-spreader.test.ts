@@ -5,7 +5,7 @@ import type { ModelClients } from '../../../src/sim/pd-model/model-load.js'
 import { keysEnd } from '../../../src/sim/pd-model/model-region.js'
 import { evenly } from '../../../src/sim/pd-model/model.js'
 import { isLong, rounds } from '../../long.js'
-import { mib, minute, Model } from '../model-kit.js'
+import { mib, minute, Model, rangeOf } from '../model-kit.js'
 
 const uniform = (from = 0, to = 1): ModelClients['keyAt'] => share => 1 + Math.floor((keysEnd - 2) * (from + share * (to - from)))
 const reads = { keyAt: uniform(), writeShare: 0 }
@@ -112,6 +112,25 @@ t.test('stores that are all over 90% busy are left alone', async t => {
   load.clients = [{ keyAt: share => uniform()(share < 0.37 ? share / 1.11 : 1 / 3 + (share - 0.37) / 0.945, 0), writeShare: 0 }]
   t.same(changesIn(model, watchedMs), [0, 0])
   t.ok(model.stores.every(store => store.busyPercent! > 90))
+})
+
+t.test('a small difference in size waits while stores are busy, and a large one does not', async t => {
+  for (const [regionMib, isMovedUnderLoad] of [[2, false], [96, true]] as const) {
+    const model = new Model('abcabc'.split(''))
+    model.steer('pause', 'balance-leader')
+    model.steer('pause', 'balance-region')
+    model.fill(24, at => at < 6 ? evenly(model.first)(at) : model.first.slice(0, 3), regionMib * mib)
+    const load = new ModelLoad(model)
+    load.clients = [{ keyAt: uniform(0, 0.245), writeShare: 0 }]
+    const moves = (ms: number): number => model.movesIn(ms).filter(move => move.of === 'replica').length
+    model.run(15_000)
+    model.steer('resume', 'balance-region')
+    t.equal(moves(watchedMs) > 0, isMovedUnderLoad, `regions of ${regionMib} MiB`)
+    load.clients = []
+    model.run(5 * minute)
+    const counts = model.first.map(({ storeId }) => model.regions.filter(one => one.peers.some(peer => peer.storeId === storeId)).length)
+    t.ok(rangeOf(counts) <= 5, `even once the load has ended: ${counts.join(', ')}`)
+  }
 })
 
 t.test('nothing happens for a short burst, for a store that is not busy, or while the scheduler is paused', async t => {

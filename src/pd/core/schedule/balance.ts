@@ -2,6 +2,7 @@
 import type { RegionRecord } from '../region-record.js'
 import { weightOf } from '../store-regions.js'
 import { heatGuard, isLoaded } from './balance-hot.js'
+import { stillBusyPercent } from './busy-stores.js'
 import { spaceAfter } from './filters.js'
 import { Leveller } from './leveller.js'
 import type { Measure } from './leveller.js'
@@ -24,6 +25,8 @@ const fewRegionsMax = 256
 const sampleSize = 8
 /** At the low-space threshold, a store's data counts this many times as much as on an empty disk. */
 const spaceFactorMax = 100
+/** While any store is busy, a difference of less than one full region is not worth the snapshots that would level it. */
+const busyGapBytesMin = 256 << 20
 
 /**
  * The number of regions by which two stores may differ. The setting applies to nodes, so it is divided by the average number of stores
@@ -117,6 +120,10 @@ export const balanceRegion = (): Scheduler => new Leveller(moveReplica, (round):
     (store.weight + added) * (added === 0 ? factorOf(store) : spaceFactor(round, store, added)) / weightsOf(round, store).region
   const heatRefusal = heatGuard(round, 'writtenBytes')
   const tolerance = toleranceOf(round)
+  const isAnyBusy = stores.some(({ storeId }) => round.cluster.heat.busy.percentOf(storeId) >= stillBusyPercent)
+  const busyRefusal = (to: StoreSums, from: StoreSums): string | undefined =>
+    isAnyBusy && score(from, 0) - score(to, 0) < busyGapBytesMin && !round.cluster.isPreparing(to.storeId)
+      ? 'the difference is small, so it waits until no store is busy' : undefined
   return {
     name: 'replicas', stores, score, weight: weightOf,
     isUneven: (from, to, isLevelling) =>
@@ -127,7 +134,7 @@ export const balanceRegion = (): Scheduler => new Leveller(moveReplica, (round):
     // Do not push a store past high-space-ratio for a small gain. One region changes a nearly full disk's score so much that it would
     // move back.
     refusal: (region, to, from) => factorOf(from) === 1 && spaceFactor(round, to, weightOf(region)) > 1 && 2 * score(to, 0) > score(from, 0)
-      ? `store ${to.storeId} would be beyond high-space-ratio` : heatRefusal(region, to, from),
+      ? `store ${to.storeId} would be beyond high-space-ratio` : busyRefusal(to, from) ?? heatRefusal(region, to, from),
     moved: (from, to) => { for (const store of [from, to]) factors.set(store, spaceFactor(round, store, 0)) },
     text: store => `${Math.round(store.weight / 2 ** 20)} MiB${factorOf(store) > 1 ? ' on a disk beyond high-space-ratio' : ''}`
       + weightText(weightsOf(round, store).region),
