@@ -21,6 +21,8 @@ type App = TemplatedApp & {
 
 /** The interval for counting open files: short enough that, at `files` new connections per ms, the limit cannot be passed unnoticed. */
 const filesLookMs = { min: 50, max: 1_000, files: 50 } as const
+/** After this many event-loop iterations in one interval, a timer is cheaper than reading the clock in each. */
+const idleIterationsMax = 16
 /** Listening resumes when the open files fall below this share of the limit. */
 const filesFreeShare = 0.95
 
@@ -93,7 +95,16 @@ export class UwsListener implements Listener {
       this.#env.log('warn', 'transport.door-shut', { address: this.address, openFiles: count, max: this.#limits.filesMax })
     } else if (this.#listening === undefined && count < this.#limits.filesMax * filesFreeShare) this.#open()
     const lookMs = Math.min(Math.max((this.#limits.filesMax - count) / filesLookMs.files, filesLookMs.min), filesLookMs.max)
-    this.#look = setTimeout(() => { this.#watchFiles() }, lookMs).unref()
+    this.#watchFilesAt(performance.now() + lookMs, this.#listening === undefined ? 0 : idleIterationsMax)
+  }
+
+  /** Each new connection wakes the event loop, so an idle process needs no timer. An unreferenced immediate waits for the next wake-up. */
+  #watchFilesAt(dueMs: number, iterationsLeft: number): void {
+    if (this.#isClosed) return
+    const leftMs = dueMs - performance.now()
+    if (leftMs <= 0) this.#watchFiles()
+    else if (iterationsLeft > 0) setImmediate(() => { this.#watchFilesAt(dueMs, iterationsLeft - 1) }).unref()
+    else this.#look = setTimeout(() => { this.#watchFiles() }, leftMs).unref()
   }
 
   metrics(): Record<string, number> { return { ...this.#admission.metrics(), ...this.#slots.metrics() } }
