@@ -15,7 +15,7 @@ export interface IdleCost {
 }
 
 /** A new store sends frequent heartbeats, its regions hibernate, and V8 collects the garbage of its start. */
-const idle = { waitSeconds: 25, seconds: 15 }
+const idle = { waitSeconds: 45, seconds: 15 }
 
 export async function idleCost({ storePids }: NodeCluster, signal: AbortSignal): Promise<IdleCost> {
   await sleep(1_000 * idle.waitSeconds, undefined, { signal })

@@ -1,8 +1,9 @@
 /** Observations of a cluster under load. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { BenchError, metric } from '../harness/figures.js'
+import { cpuSeconds } from '../harness/processes.js'
 import type { LoadJob } from './clients.js'
-import { eventLoopCpuMs, machineTicks, processCpuMs } from './cpu-caps.js'
+import { eventLoopCpuMs, machineTicks } from './cpu-caps.js'
 import type { NodeCluster } from './node-cluster.js'
 
 /** What a cluster did in one window of time. */
@@ -30,6 +31,8 @@ const counters = {
 type Counter = keyof typeof counters
 
 const sumOf = (values: readonly number[]): number => values.reduce((sum, value) => sum + value, 0)
+/** Includes threads that have exited. */
+const cpuMs = (pid: number): number => 1_000 * cpuSeconds(pid)
 
 async function readCounters({ stores, clients }: NodeCluster): Promise<{ readonly done: number; readonly of: (name: Counter) => number }> {
   const pages = await Promise.all(stores.map(async store => await (await fetch(`http://${store.statusAddress}/metrics`)).text()))
@@ -41,8 +44,8 @@ async function readCounters({ stores, clients }: NodeCluster): Promise<{ readonl
 export async function measure(cluster: NodeCluster, seconds: number, cap: number | undefined, signal: AbortSignal): Promise<Window> {
   const { clients, storePids, pdPid } = cluster
   const read = async () => ({
-    ...await clients.count(), atMs: performance.now(), ticks: machineTicks(), storesMs: storePids.map(processCpuMs),
-    loopsMs: storePids.map(eventLoopCpuMs), pdMs: processCpuMs(pdPid), clientsMs: sumOf(clients.pids.map(processCpuMs)),
+    ...await clients.count(), atMs: performance.now(), ticks: machineTicks(), storesMs: storePids.map(cpuMs),
+    loopsMs: storePids.map(eventLoopCpuMs), pdMs: cpuMs(pdPid), clientsMs: sumOf(clients.pids.map(cpuMs)),
   })
   const first = await readCounters(cluster)
   await sleep(500, undefined, { signal })

@@ -17,14 +17,15 @@ import { growthCapFactor, rows, type Row } from './rows.js'
 const storesPerNode = { small: 1, large: 4 }
 /** Sixteen stores and their clients need this many cores without caps. On a smaller machine each store gets a share of all cores. */
 const uncappedCoresMin = 40
-const shareOfMachine = 0.035
+/** Under gets the clients take as much CPU time as the 15 stores, and the machine must keep idle time. */
+const shareOfMachine = 0.03
 /** `records` is for each store. */
 const defaults = { seconds: 14, rounds: 5, records: 4_000 }
 /** A store that runs code for the first time has this multiple of its cap. Compiling takes seconds of CPU time, and would stall it. */
 const coldCapFactor = 4
 const coldSecondsMax = 40
 /** PD needs `seconds` to measure the stores and start to improve a placement. */
-const rest = { seconds: 14, secondsMax: 40 }
+const rest = { seconds: 14, secondsMax: 60 }
 /** Work that takes 80 ms on a whole core, such as a full garbage collection, stalls a capped store for the default election timeout. */
 export const patientElections = 'raftstore.raft-election-timeout-ticks=50'
 
