@@ -82,6 +82,8 @@ export class Raft {
   heartbeatSince: number
   /** The configured heartbeat interval, unless the caller has lengthened it for an idle leader. */
   heartbeatTicks: number
+  /** Whether the heartbeats of a ReadIndex round restart the interval. */
+  countsReadRounds = false
   /** Whether a new commit index waits for the next append or heartbeat instead of being broadcast (RawNode.deferCommits). */
   defersCommits = false
   randomizedElectionTicks = 0

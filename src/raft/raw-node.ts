@@ -249,9 +249,13 @@ export class RawNode {
     this.#raft.randomizedElectionTicks = ticks
   }
 
-  /** Sets the heartbeat interval of an idle leader. Keep it below electionTicks, and below leaseTicks to keep the vote guards active. */
-  setHeartbeatTicks(ticks: number): void {
+  /**
+   * Sets the heartbeat interval of an idle leader. Keep it below electionTicks, and below leaseTicks to keep the vote guards active.
+   * @param countsReadRounds  the heartbeats of a ReadIndex round restart the interval
+   */
+  setHeartbeatTicks(ticks: number, countsReadRounds = false): void {
     this.#raft.heartbeatTicks = ticks
+    this.#raft.countsReadRounds = countsReadRounds
   }
 
   /**

@@ -99,7 +99,7 @@ class Store implements StoreApi {
     this.#shared = shared
     this.#pressure = new WritePressure(deps.config)
     this.#context = {
-      env: deps.env, log: deps.raftLog, config: deps.config, ledger: shared.ledger, ticks: shared.timetable.ticks,
+      env: deps.env, log: deps.raftLog, config: deps.config, ledger: shared.ledger, ticks: shared.timetable.ticks, busy: shared.busy,
       leaderChoice: shared.leaderChoice, ttlClock: shared.ttlClock, onGrown: peer => { this.#splitChecker.note(peer) },
       backlog: shared.backlog, makeSnapshot: (peer, requestIndex, to) => this.#sender.make(peer, requestIndex, to),
     }

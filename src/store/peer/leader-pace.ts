@@ -1,11 +1,18 @@
 import type { Driver } from '../../raft/driver.js'
+import { busyPercentMin } from '../../wire/schedule-messages.js'
 import type { StoreConfig } from '../api.js'
 import { storeLimits } from '../config.js'
+import type { BusyWatch } from '../health/busy-watch.js'
+
+export interface PaceContext {
+  readonly config: StoreConfig
+  readonly busy: Pick<BusyWatch, 'percent'>
+}
 
 /** Decides from a leader's recent reads and writes how often it sends heartbeats, and whether it renews its lease in advance. */
 export class LeaderPace {
   readonly #driver: Driver
-  readonly #config: StoreConfig
+  readonly #context: PaceContext
   /** The last log index and the commit index as of the previous tick. */
   #seenIndex = 0
   #seenCommit = 0
@@ -14,9 +21,9 @@ export class LeaderPace {
   /** Whether this peer leads and has had no reads or writes for `quietMs`. */
   #isQuiet = false
 
-  constructor(driver: Driver, config: StoreConfig) {
+  constructor(driver: Driver, context: PaceContext) {
     this.#driver = driver
-    this.#config = config
+    this.#context = context
   }
 
   /** Whether the leader needs every tick. */
@@ -38,14 +45,18 @@ export class LeaderPace {
     if (!driver.isLeader) return
     if (node.lastIndex !== this.#seenIndex) this.#writtenAtMs = nowMs
     const isRead = nowMs - lastReadMs < storeLimits.quietMs
-    this.#isQuiet = !isRead && nowMs - this.#writtenAtMs > storeLimits.quietMs && node.committed === node.lastIndex
+    const isUnwritten = nowMs - this.#writtenAtMs > storeLimits.quietMs && node.committed === node.lastIndex
+    this.#isQuiet = !isRead && isUnwritten
+    // On a busy store, the rounds that renew the lease do the work of heartbeats. With many stores, each needs its own frames.
+    const isRenewing = isRead && isUnwritten && (this.#context.busy.percent ?? 0) >= busyPercentMin
     // While a stream of writes commits, its appends do the work of heartbeats.
     const isStreaming = node.defersCommits && node.committed > this.#seenCommit
     this.#seenIndex = node.lastIndex
     this.#seenCommit = node.committed
-    const { heartbeatTicks, leaseTicks, tickMs } = this.#config
+    const { heartbeatTicks, leaseTicks, tickMs } = this.#context.config
     // The longer heartbeat interval is still short enough to keep the voters' vote guards active.
-    node.setHeartbeatTicks(this.#isQuiet || isStreaming ? Math.max(heartbeatTicks, leaseTicks - 2) : heartbeatTicks)
+    const isSlow = this.#isQuiet || isStreaming || isRenewing
+    node.setHeartbeatTicks(isSlow ? Math.max(heartbeatTicks, leaseTicks - 2) : heartbeatTicks, isRenewing)
     if (isRead && node.leadTransferee === 0) driver.keepLease(tickMs)
   }
 }

@@ -13,7 +13,7 @@ import type { Ticks } from '../../raft/ticks.js'
 import { MessageType } from '../../raft/types.js'
 import type { Entry, HardState, Message, NodeId, RaftSnapshot } from '../../raft/types.js'
 import type { RaftEnvelope } from '../../wire/messages.js'
-import type { StoreConfig, TtlClock } from '../api.js'
+import type { TtlClock } from '../api.js'
 import type { ApplyWork, ReplicaState } from '../apply/applier.js'
 import { ApplyDeferral } from '../apply/apply-deferral.js'
 import { AwaitingReads } from '../read/awaiting-reads.js'
@@ -23,7 +23,7 @@ import { confStateOf, membersEntry } from '../membership/members.js'
 import type { MemberChange } from '../membership/members.js'
 import type { FollowerChoice } from './follower-choice.js'
 import type { LeaderChoice } from './leader-choice.js'
-import { LeaderPace } from './leader-pace.js'
+import { LeaderPace, type PaceContext } from './leader-pace.js'
 import { PeerStorage } from './peer-storage.js'
 import { encodeData, PendingProposals, takeEntry } from './proposals.js'
 import type { AdminDone } from './proposals.js'
@@ -47,10 +47,9 @@ export interface PeerStart {
   readonly guardVotes: boolean
 }
 
-export interface PeerContext {
+export interface PeerContext extends PaceContext {
   readonly env: Env
   readonly log: RaftLog
-  readonly config: StoreConfig
   readonly ledger: WriteLedger
   readonly backlog: CompactionBacklog<Peer>
   readonly ticks: Ticks
@@ -175,7 +174,7 @@ export class Peer implements Locality {
       leaseTicks: config.leaseTicks, leaseMs: config.leaseMs, guardVotesAtStart: start.guardVotes, locality: this,
     })
     this.node = this.driver.node
-    this.#pace = new LeaderPace(this.driver, config)
+    this.#pace = new LeaderPace(this.driver, context)
     this.deferral = new ApplyDeferral(this.node)
   }
 

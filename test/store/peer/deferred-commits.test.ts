@@ -53,6 +53,32 @@ t.test('a leader sends heartbeats every five ticks while a stream commits, and e
   t.ok(heartbeats >= 8, `${heartbeats} in the 900 ms after it`)
 })
 
+t.test('on a busy store, the lease renewals of a region that is only read replace its heartbeats', async t => {
+  const stores = new Streaming(3)
+  stores.mustPut('k', 'v')
+  const leader = stores.leader()!
+  const [term, region] = [stores.term(leader), stores.region()]
+  const heartbeatsIn = (ms: number): number => {
+    let heartbeats = 0
+    stores.onSend = ({ message }) => { if (message.type === MessageType.Heartbeat) heartbeats++ }
+    for (const endMs = stores.world.nowMs + ms; stores.world.nowMs < endMs; stores.world.runFor(50)) stores.get(leader, 'k', region)
+    return heartbeats
+  }
+  heartbeatsIn(2_000)
+  const usual = heartbeatsIn(6_000)
+  const { clock } = leader.env
+  Object.assign(clock, { busyMs: () => clock.monotonicMs() })
+  heartbeatsIn(7_000)
+  const waited = leader.store!.metrics().store_index_reads_total!
+  const busy = heartbeatsIn(6_000)
+  t.ok(usual >= 80 && busy >= 24 && busy <= 42, `${usual} and then ${busy} to two followers in six seconds`)
+  t.equal(leader.store!.metrics().store_index_reads_total! - waited, 0, 'every read had the lease')
+  t.same([stores.term(leader), stores.get(leader, 'k', region).value], [term, 'v'])
+  stores.isolate(leader.id)
+  heartbeatsIn(600)
+  t.equal(stores.get(leader, 'k', region).value, undefined, 'the lease still ends without a quorum')
+})
+
 t.test('a stream is known by twenty writes in a second, before that is over', async t => {
   const stores = new Streaming(3)
   // The end of a second may fall among them.
