@@ -98,6 +98,8 @@ export const storeLimits = {
   parkedMessagesMax: 4096,
   /** How long a vote request is buffered for a region whose split is not applied here yet. A candidate repeats its request. */
   parkedMsMax: 10_000,
+  /** A replica without a leader that is in the way of a new one checks its membership with PD after this long, and then as often. */
+  obstacleMs: 5_000,
   /** Per replica, the number of senders outside the known membership whose stores are remembered, for responses. */
   nonMembersMax: 16,
   /** The limit of uninitialized replicas, which a Raft message created and which have no region yet. */

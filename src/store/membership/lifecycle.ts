@@ -41,6 +41,8 @@ export class Lifecycle {
   /** The regions of peers that messages created. Those that have since been initialized are pruned when the set is full. */
   readonly #uninitialized = new Set<RegionId>()
   readonly #stalePeers: StalePeers
+  /** When PD was last asked about each replica that is in the way of a new one. */
+  readonly #checkedTicks = new WeakMap<Peer, number>()
 
   constructor(shared: StoreShared, context: PeerContext, turn: Turn, onChanged: (peer: Peer) => void) {
     this.#shared = shared
@@ -138,6 +140,7 @@ export class Lifecycle {
     if (!isFree && (inTheWay.length > 0 || this.#shared.arrivingIn(envelope) !== undefined)) {
       // Most likely a split is not applied here yet. Applying it will create this peer.
       if (votes.has(message.type)) this.#park(envelope)
+      for (const region of inTheWay) this.#checkObstacle(this.#shared.peers.get(region.regionId))
       return undefined
     }
     if (!this.#canAddUninitialized()) return undefined
@@ -150,6 +153,16 @@ export class Lifecycle {
     this.#shared.adopt(peer)
     this.#shared.env.log('info', 'peer.created', { region: regionId, peer: to.peerId, by: envelope.from.storeId })
     return peer
+  }
+
+  /** A replica that has missed its removal keeps new ones out of its range, so PD is asked long before `peerStaleMs` has passed. */
+  #checkObstacle(peer: Peer | undefined): void {
+    if (peer === undefined || peer.isLeader || peer.isAsleep) return
+    const { timetable: { ticks }, config } = this.#shared
+    const sinceTick = Math.max(peer.heardTick, this.#checkedTicks.get(peer) ?? -Infinity)
+    if ((ticks.now - sinceTick) * config.tickMs < storeLimits.obstacleMs) return
+    this.#checkedTicks.set(peer, ticks.now)
+    this.checkMembership(peer)
   }
 
   #park(envelope: RaftEnvelope): void {
@@ -334,8 +347,12 @@ export class Lifecycle {
     } else if (peer.isLeader) this.#notifyRemoved(peer, gone)
   }
 
-  /** Handles PD's view of a region, which was requested because the peer has not had a leader for a long time. */
-  onVerdict(peer: Peer, current: Region | undefined): void {
+  /** Asks PD whether a peer that has not had a leader for a long time is still a member, and destroys it if not. */
+  checkMembership(peer: Peer): void {
+    this.#shared.deps.pd.getRegionById(peer.regionId, region => { this.#shared.guarded(() => { this.#onVerdict(peer, region) }) })
+  }
+
+  #onVerdict(peer: Peer, current: Region | undefined): void {
     if (peer.isRemoved || peer.isInstalling) return
     if (current === undefined) return this.#stalePeers.ask(peer)
     const isMember = current.peers.some(one => one.peerId === peer.peerId)

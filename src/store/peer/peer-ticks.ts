@@ -56,8 +56,6 @@ export class PeerTicks {
     if (turn.answers.length > 0) turn.schedule()
     if (!peer.isStale) return
     peer.heardTick = timetable.ticks.now
-    deps.pd.getRegionById(peer.regionId, region => {
-      shared.guarded(() => { lifecycle.onVerdict(peer, region) })
-    })
+    lifecycle.checkMembership(peer)
   }
 }

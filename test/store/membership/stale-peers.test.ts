@@ -54,3 +54,30 @@ t.test('an uninitialized peer of a live region survives when PD does not know th
   t.same([stores.infoOn(4, source)?.region.peers, stores.infoOn(1, source)?.term, stores.fatal], [[], term, []])
   t.end()
 })
+
+for (const role of ['learner', 'voter'] as const) {
+  t.test(`a ${role} that missed its removal soon makes way for a part of its region`, t => {
+    const stores = new Stores(5)
+    stores.mustPut('a', 'value')
+    const store = role === 'learner' ? 4 : 3
+    if (role === 'learner') stores.addLearner(1, store)
+    stores.must('it has the rows', () => stores.row(stores.on(store), 'a') === 'value')
+    stores.keeps = ({ regionId, to, from }) => regionId === 1 && (to.storeId === store || from.storeId === store)
+    stores.remove(1, store)
+    const part = stores.splitOff('m')
+    stores.addLearner(part, store)
+    stores.must('the new replica has its rows', () => (stores.infoOn(store, part)?.applied ?? 0) > 0, 15_000)
+    t.same([stores.infoOn(store, 1), stores.row(stores.on(store), 'a'), stores.fatal], [undefined, 'value', []])
+    t.end()
+  })
+}
+
+t.test('a member that is only cut off from its leader stays, although it is in the way', t => {
+  const stores = new Stores(3)
+  stores.mustPut('z', 'value')
+  stores.keeps = ({ regionId, to, from }) => regionId === 1 && (to.storeId === 3 || from.storeId === 3)
+  const part = stores.splitOff('m')
+  stores.world.runFor(35_000)
+  t.same([stores.infoOn(3, part), stores.row(stores.on(3), 'z'), stores.fatal], [undefined, 'value', []])
+  t.end()
+})
