@@ -36,15 +36,15 @@ const grownBytesMin = 16 << 20
 /** For how many checks heap shrinking stays on: long enough for V8's memory reducer, which decides every 8 s whether to start. */
 const shrinkLooks = 6
 
-/** Calls `look` every `lookMs`, with whether the event loop was busy meanwhile. */
-function watchEventLoop(look: (isBusy: boolean) => void): void {
+/** @returns a function that tells whether the event loop was busy since its last call */
+function busyCheck(): () => boolean {
   let before = performance.eventLoopUtilization()
-  setInterval(() => {
+  return () => {
     const now = performance.eventLoopUtilization()
     const { utilization } = performance.eventLoopUtilization(now, before)
     before = now
-    look(utilization > idleShareMax)
-  }, lookMs).unref()
+    return utilization > idleShareMax
+  }
 }
 
 /**
@@ -56,9 +56,10 @@ export function shrinkHeapWhenIdle(): void {
   let settledBytes = heapBytes()
   let idleLooks = 0
   let looksLeft = 0
-  watchEventLoop(isBusy => {
+  const isBusy = busyCheck()
+  setInterval(() => {
     const wasShrinking = looksLeft > 0
-    idleLooks = isBusy ? 0 : idleLooks + 1
+    idleLooks = isBusy() ? 0 : idleLooks + 1
     if (idleLooks < idleLooksMin) looksLeft = 0
     else if (!wasShrinking) {
       const bytes = heapBytes()
@@ -66,19 +67,21 @@ export function shrinkHeapWhenIdle(): void {
       if (bytes > settledBytes + grownBytesMin) looksLeft = shrinkLooks
     } else if (--looksLeft === 0) settledBytes = heapBytes()
     if (looksLeft > 0 !== wasShrinking) setFlagsFromString(wasShrinking ? '--no-optimize-for-size' : '--optimize-for-size')
-  })
+  }, lookMs).unref()
 }
 
-/** V8's memory reducer begins by itself 100 s after the last full collection, however busy the process is. */
-const collectedMsMaxDefault = 70_000
+/** V8's memory reducer begins by itself 100 s after the last full collection, however busy the process is. Two intervals are less. */
+const collectionIntervalMs = 42_000
+/** A timer that fires up to this early does not end the same interval twice. */
+const earlyMsMax = 100
 
 /**
- * Starts an ordinary incremental collection when a busy process has had none for a while. The memory reducer's own would discard the
- * optimized code, and halve the rate for seconds. For the whole process.
+ * Starts an ordinary incremental collection when a busy process has had none for a whole interval. The memory reducer's own would discard
+ * the optimized code, and halve the rate for seconds. The intervals follow the wall clock, so that the stores of a cluster pause together:
+ * a client that uses all of them would otherwise wait for each in turn. For the whole process.
  */
-export function collectWhileBusy(collectedMsMax = collectedMsMaxDefault): void {
-  let collectedAtMs = performance.now()
-  let isAsked = false
+export function collectWhileBusy(intervalMs = collectionIntervalMs): void {
+  let [isCollected, isAsked] = [true, false]
   const ask = (isWanted: boolean): void => {
     // The flag is the heap's growth towards its limit, in percent, at which marking begins.
     if (isWanted !== isAsked) setFlagsFromString(`--incremental-marking-hard-trigger=${isWanted ? 1 : 0}`)
@@ -86,10 +89,18 @@ export function collectWhileBusy(collectedMsMax = collectedMsMaxDefault): void {
   }
   // Detects full collections, because only they run finalizers.
   const sentinels = new FinalizationRegistry<undefined>(() => {
-    collectedAtMs = performance.now()
+    isCollected = true
     ask(false)
     sentinels.register({}, undefined)
   })
   sentinels.register({}, undefined)
-  watchEventLoop(isBusy => { ask(isBusy && performance.now() - collectedAtMs > collectedMsMax) })
+  const isBusy = busyCheck()
+  const awaitEnd = (): void => {
+    setTimeout(() => {
+      ask(isBusy() && !isCollected)
+      isCollected = false
+      awaitEnd()
+    }, intervalMs + earlyMsMax - (Date.now() + earlyMsMax) % intervalMs).unref()
+  }
+  awaitEnd()
 }
