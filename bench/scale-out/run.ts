@@ -26,6 +26,8 @@ const coldCapFactor = 4
 const coldSecondsMax = 40
 /** PD needs `seconds` to measure the stores and start to improve a placement. */
 const rest = { seconds: 14, secondsMax: 60 }
+/** Under their caps the stores run other code, such as that for slow requests, and compile it for about this long. */
+const cappedWarmUpSeconds = 60
 /** Work that takes 80 ms on a whole core, such as a full garbage collection, stalls a capped store for the default election timeout. */
 export const patientElections = 'raftstore.raft-election-timeout-ticks=50'
 
@@ -171,7 +173,10 @@ class ScaleOut {
     const both = <T>(work: (cluster: NodeCluster) => Promise<T>): Promise<[T, T]> => Promise.all([work(small), work(large)])
     const spread = await this.#step(`${row.about}: PD spreads the load`, () => both(one => this.#spread(one, row)))
     await this.#step(`${row.about}: warming up`, () => this.#warmUp(large, row).then(() => this.#warmUp(small, row)))
-    await this.#step(`${row.about}: PD settles`, () => both(cluster => awaitRest(cluster, rest.seconds, rest.secondsMax, signal)))
+    await this.#step(`${row.about}: PD settles`, async () => {
+      if (this.#caps !== undefined) await this.#sleep(this.#context.isGiven('warmUp') ? this.#options.warmUp : cappedWarmUpSeconds)
+      await both(cluster => awaitRest(cluster, rest.seconds, rest.secondsMax, signal))
+    })
     const sizes = await both(async (cluster): Promise<SizeResult> => ({
       stores: cluster.stores.length, inFlight: this.#job(cluster, row).inFlight, spreadSeconds: spread[cluster === small ? 0 : 1],
       placement: await placementOf(cluster), windows: [],
