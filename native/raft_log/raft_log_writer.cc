@@ -257,8 +257,13 @@ void LogWriter::WriteLoop() {
 void LogWriter::WriteChunks(std::vector<Chunk>& chunks, bool sync) {
   for (Chunk& chunk : chunks) {
     if (chunk.start.segment != openSegment_) OpenSegment(chunk.start.segment);
-    EnsureZeroed(chunk.start.offset + chunk.bytes.size());
+    const uint64_t end = chunk.start.offset + chunk.bytes.size();
+    EnsureZeroed(end);
+    // Pad a write that begins a page to its end. Otherwise the kernel first reads that page from the disk, unless it is cached.
+    const bool beginsPage = AlignUp(chunk.start.offset, kPageBytes) < end;
+    if (beginsPage) chunk.bytes.resize(std::min(AlignUp(end, kPageBytes), file_->bytes) - chunk.start.offset);
     if (!WriteFully(file_->fd, chunk.bytes.data(), chunk.bytes.size(), chunk.start.offset)) Die("pwrite " + options_.dir, errno);
+    chunk.bytes.resize(end - chunk.start.offset);
     dirty_ = true;
   }
   if (sync) Sync();
