@@ -86,6 +86,7 @@ static Napi::Object Init(Napi::Env env, Napi::Object exports) {
   karst::InitNotify(env, exports);
   karst::InitTurnClock(env, exports);
   karst::InitScheduling(env, exports);
+  karst::InitAddressSpace(env, exports);
   karst::InitEngine(env, exports);
   karst::InitScan(env, exports);
   karst::InitRange(env, exports);

@@ -10,6 +10,7 @@ void InitSystem(napi_env env, napi_value exports);
 void InitNotify(napi_env env, napi_value exports);
 void InitTurnClock(napi_env env, napi_value exports);
 void InitScheduling(napi_env env, napi_value exports);
+void InitAddressSpace(napi_env env, napi_value exports);
 void InitEngine(napi_env env, napi_value exports);
 void InitScan(napi_env env, napi_value exports);
 /** The environment ends. */

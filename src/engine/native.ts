@@ -17,6 +17,7 @@ export interface Addon {
   turnCpu(): number[]
   threadCpuMs(): number
   setBatchScheduling(isOn: 0 | 1): void
+  keepHeapContiguous(): void
   notify(address: string, message: string): number
 
   engineOpen(path: string, memtableBytes: number, blockCacheBytes: number, backgroundJobs: number,

@@ -4,6 +4,7 @@ import type { LiveConfig } from '../../server/config/live.js'
 import type { ConfigValues } from '../../server/config/load.js'
 import { pdSchema, pdSettings } from '../../server/config/pd-schema.js'
 import { tlsSettings } from '../../server/config/security-fields.js'
+import { keepHeapContiguous } from '../../server/process/address-space.js'
 import { growHeapAs } from '../../server/process/v8-tuning.js'
 import { addNodeOptions, liveConfig, readNodeOptions } from './node-options.js'
 import type { NodeOptions } from './node-options.js'
@@ -36,6 +37,7 @@ export function register(program: Command): void {
 }
 
 async function run(values: ConfigValues, config: LiveConfig, options: NodeOptions): Promise<number> {
+  keepHeapContiguous()
   const [{ runNode }, { PdProcess }, { createLog }, { openLogOnDisk }, { openClusterSecret }] = await Promise.all([
     import('../../server/process/run-node.js'), import('../../server/pd/pd-member.js'),
     import('../../server/process/logging.js'), import('../../server/data/storage.js'),

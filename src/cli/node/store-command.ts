@@ -4,6 +4,7 @@ import type { LiveConfig } from '../../server/config/live.js'
 import type { ConfigValues } from '../../server/config/load.js'
 import { storeSchema, storeSettings } from '../../server/config/store-schema.js'
 import { tlsSettings } from '../../server/config/security-fields.js'
+import { keepHeapContiguous } from '../../server/process/address-space.js'
 import { measureBusyTime } from '../../server/process/busy-clock.js'
 import { yieldOnSharedCores } from '../../server/process/shared-cores.js'
 import {
@@ -61,6 +62,7 @@ async function runInNode(): Promise<number> {
 }
 
 async function run(values: ConfigValues, config: LiveConfig, options: NodeOptions, link?: NodeLink): Promise<number> {
+  keepHeapContiguous()
   const [{ runNode }, { StoreNode }, { createLog }, { openStoreOnDisk }, { openClusterSecret }] = await Promise.all([
     import('../../server/process/run-node.js'), import('../../server/store/store-node.js'),
     import('../../server/process/logging.js'), import('../../server/data/storage.js'),
