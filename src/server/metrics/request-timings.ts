@@ -10,11 +10,16 @@ import type { RequestLatencies } from '../../wire/latency-messages.js'
 /** The first transactional error in a response. */
 export const keyErrorOf = (answer: object): KeyError | undefined => (answer as { readonly errors?: readonly KeyError[] }).errors?.[0]
 
+const byError = (name: string, counters: Counters): Record<string, number> =>
+  Object.fromEntries(Object.entries(counters.read()).map(([kind, count]) => [`${name}{error="${kind}"}`, count]))
+
 /** A node's request latencies, from arrival to response, and errors, by kind of request. */
 export class RequestTimings {
   readonly #clock: Clock
   readonly #kinds = new Map<RpcName, { readonly histogram: Histogram; readonly failed: Histogram; errors: number }>()
+  /** By kind of error. */
   readonly #errors = new Counters()
+  readonly #keyErrors = new Counters()
 
   constructor(clock: Clock) { this.#clock = clock }
 
@@ -28,12 +33,12 @@ export class RequestTimings {
       if (!result.ok) {
         kind.errors++
         kind.failed.observe(ms)
-        this.#errors.add(`request_errors_total{error="${result.error.kind}"}`)
+        this.#errors.add(result.error.kind)
       } else if (isTransactional) {
         const error = keyErrorOf(result.value)
         if (error === undefined) return
         kind.failed.observe(ms)
-        this.#errors.add(`txn_errors_total{error="${error.kind}"}`)
+        this.#keyErrors.add(error.kind)
       }
     }
   }
@@ -56,6 +61,6 @@ export class RequestTimings {
 
   metrics(): Record<string, number> {
     const ofKinds = Array.from(this.#kinds, ([kind, { histogram }]) => histogram.metrics('request_seconds', `kind="${kind}"`))
-    return mergeMetrics([this.#errors.read(), ...ofKinds])
+    return mergeMetrics([byError('request_errors_total', this.#errors), byError('txn_errors_total', this.#keyErrors), ...ofKinds])
   }
 }

@@ -15,6 +15,8 @@ interface SlowEntry { readonly request: Described; readonly endedAtMs: number }
 
 const minuteMs = 60_000
 const keyBytesMax = 64
+/** A request displaces a kept one only if it is this much slower. While a queue grows, each request is the slowest so far. */
+const displacingFactor = 1.01
 
 const rounded = (ms: number): number => Math.round(ms * 100) / 100
 
@@ -41,7 +43,7 @@ export class SlowLog {
     this.count++
     const endedAtMs = this.#env.clock.monotonicMs()
     const kept = this.#minuteOf(endedAtMs)
-    const isKept = totalMs > (kept[slowRequestsMax - 1]?.request.waterfall.totalMs ?? -1)
+    const isKept = totalMs > displacingFactor * (kept[slowRequestsMax - 1]?.request.waterfall.totalMs ?? -1)
     const isLogged = endedAtMs - this.#loggedAtMs >= this.lineMsMin
     if (!isLogged) this.#suppressed++
     if (!isKept && !isLogged) return

@@ -130,3 +130,19 @@ t.test('the log takes a line a second, and the worst are kept for an hour', asyn
   add(redacted, 100)
   t.same([lines.at(-1)!['key'], redacted.within(0)[0]!.key.length], ['?', 0])
 })
+
+t.test('while a queue grows, few of its requests are described, and the slowest is kept within 1%', async t => {
+  const env = { clock: { monotonicMs: () => 0 }, log: () => {} }
+  const log = new SlowLog(env as unknown as Env, () => 7, { thresholdMs: 100, isRedacted: false }, 1_000)
+  let described = 0
+  for (let totalMs = 1_000; totalMs <= 2_000; totalMs += 1 / 128) {
+    log.add(totalMs, () => {
+      described++
+      const waterfall = { totalMs, stages: [], blocksRead: 0, versionsSkipped: 0 }
+      return { kind: 'RawGet', regionId: regionId(4), key: Uint8Array.of(10), client: 'c', outcome: 'ok', waterfall }
+    })
+  }
+  t.equal(log.count, 128_001)
+  t.ok(described < 2_500, `${described} were described`)
+  t.ok(worstOf(log.within(0), 1)[0]!.waterfall.totalMs >= 2_000 / 1.01)
+})
