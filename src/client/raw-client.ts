@@ -1,5 +1,6 @@
 import { ByteSlab } from '../common/byte-slab.js'
 import { compareBytes, equalBytes } from '../common/bytes.js'
+import { extend } from '../common/extend.js'
 import { engineKeyOf, sharedKeyspace } from '../rawkv/codec.js'
 import type { RawPair, RpcName } from '../wire/messages.js'
 import {
@@ -256,13 +257,12 @@ export class RawClient {
 
   #scan(range: KeyRangeInput<RawKeyInput>, options: ScanOptions, isReverse: boolean): RawScan {
     checkOptions(options)
-    return new RawScan(this.#router, {
-      ...toWireRange(this.#keyspace, range),
+    return new RawScan(this.#router, extend(toWireRange(this.#keyspace, range), {
       rowsMax: options.limit ?? Infinity,
       keysOnly: options.keysOnly ?? false,
       isReverse,
       pageRows: options.pageRows ?? defaultPageRows,
-    }, this.#settings('read', options))
+    }), this.#settings('read', options))
   }
 
   #request<N extends RpcName>(

@@ -2,6 +2,7 @@ import { unreachable } from '../common/assert.js'
 import type { Env, Timer } from '../common/env.js'
 import { isRegionError } from '../common/errors.js'
 import type { RequestError, ServerError } from '../common/errors.js'
+import { extend } from '../common/extend.js'
 import type { StoreId } from '../common/ids.js'
 import type { PeerRef } from '../common/region.js'
 import type { AbortWatch } from '../transport/outgoing/abort-watch.js'
@@ -211,7 +212,7 @@ export class RegionCall<N extends RpcName> {
     if (timeoutMs > attemptMs) timeoutMs = attemptMs
     const context = route.context(peer, timeoutMs)
     const extras = this.#replica === undefined ? ofPriority[this.#settings.priority ?? 'normal'] : ofReplica
-    const request = this.#build(extras === undefined ? context : { ...context, extras }, route)
+    const request = this.#build(extras === undefined ? context : extend(context, { extras }), route)
     if (request === undefined) return this.#finish({ kind: 'reroute', mayHaveHappened: this.#mayHaveHappened })
     this.#isSent = true
     channel.send(this.#name, request, signal ? { timeoutMs, limitMs, signal } : { timeoutMs, limitMs }, result => {

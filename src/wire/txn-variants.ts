@@ -6,8 +6,8 @@ import { tsZero } from '../common/ts-codec.js'
 import type { FlatKeyError } from './generated/codec.js'
 
 /** Flattens KeyError into one table and back, as variants.ts does for other unions. */
-const nothing: Omit<FlatKeyError, 'kind'> = {
-  lock: undefined, key: undefined, primary: undefined, startTs: undefined, commitTs: undefined, conflictTs: undefined,
+const nothing: FlatKeyError = {
+  kind: 'Abort', lock: undefined, key: undefined, primary: undefined, startTs: undefined, commitTs: undefined, conflictTs: undefined,
   minCommitTs: undefined, conflict: 'Optimistic', assertion: 'None', cause: 'InvalidRequest', detail: undefined, waitChain: [],
 }
 

@@ -10,7 +10,9 @@ import type { ReceivedOperator } from './messages.js'
  * A union is sent as one table with `kind` and the fields of that kind. Absent fields read as zero or empty, so senders may
  * omit them. A missing field that the kind requires is a BadBody error.
  */
-const noError: Omit<FlatServerError, 'kind'> = {
+const noError: FlatServerError = {
+  // The template has every property, because adding one to its copy would be slow (common/extend.ts).
+  kind: 'OtherFailure',
   regionId: undefined, leader: undefined, key: undefined, startKey: undefined, endKey: undefined, currentRegions: undefined,
   reason: undefined, backoffMs: undefined, requestStoreId: undefined, actualStoreId: undefined, entryBytes: undefined,
   limitBytes: undefined, requestPeerId: undefined, storePeerId: undefined, storeIds: undefined, limit: undefined,

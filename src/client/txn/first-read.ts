@@ -1,6 +1,7 @@
 import type { Ts } from '../../common/ids.js'
 import type { Row } from '../../common/rows.js'
 import { compareBytes } from '../../common/bytes.js'
+import { extend } from '../../common/extend.js'
 import { tsMax } from '../../common/ts-codec.js'
 import { engineKeyOf } from '../../rawkv/codec.js'
 import type { Requests, Responses } from '../../wire/messages.js'
@@ -68,7 +69,7 @@ export class FirstRead implements Reads {
     const first = deadline()
     const { reads, done }: Tried<'KvScan'> = compareBytes(range.start, range.end) >= 0 ? { reads: await this.#owner.start(first) }
       : await this.#try('KvScan', placeOf(range), first,
-        (context, route) => ({ ...scanRequest(context, route, at, range), obtainsTs: true }))
+        (context, route) => extend(scanRequest(context, route, at, range), { obtainsTs: true }))
     let isFirst = done === undefined
     const next = (): Deadline => {
       const own = isFirst ? first : deadline()

@@ -1,4 +1,5 @@
 import { ignore } from '../../common/assert.js'
+import { extend } from '../../common/extend.js'
 import type { Ts } from '../../common/ids.js'
 import type { KeyError, LockInfo } from '../../common/key-error.js'
 import { laterTs, tsMax, tsZero } from '../../common/ts-codec.js'
@@ -131,7 +132,7 @@ export class PessimisticLocks {
       // A single key is locked at its latest version and returns that value, so it needs no new timestamp.
       const isFair = wanted.length === 1 && conflicts === 0 && this.#givenBackAt === undefined
       const forUpdateTs = wait.unchangedSince ?? (isFair ? this.#owner.startTs : await this.#now(wait.deadline))
-      const how = { ...wait, waitMs, forUpdateTs }
+      const how = extend(wait, { waitMs, forUpdateTs })
       const round = await (conflicts < conflictsMax ? this.#ask(wanted, primary, how, taken) : this.#askEach(wanted, primary, how, taken))
       const locks: LockInfo[] = []
       for (const error of round.errors) {

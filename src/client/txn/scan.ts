@@ -1,3 +1,4 @@
+import { extend } from '../../common/extend.js'
 import { limits } from '../../common/limits.js'
 import type { Row } from '../../common/rows.js'
 import { checkOptions } from '../arguments.js'
@@ -30,7 +31,7 @@ export function toScanSettings(options: TxnScanOptions): ScanSettings {
   if (limit !== Infinity && (!Number.isInteger(limit) || limit < 0)) {
     throw new InvalidArgumentError('limit must be a whole number of rows')
   }
-  return { ...options, limit, keysOnly, pageRows }
+  return extend(options, { limit, keysOnly, pageRows })
 }
 
 /** The rows of a range in one snapshot, fetched one page at a time. You can leave the loop at any row, and iterate again. */

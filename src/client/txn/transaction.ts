@@ -1,5 +1,6 @@
 import type { ByteSlab } from '../../common/byte-slab.js'
 import { emptyBytes, textKey } from '../../common/bytes.js'
+import { extend } from '../../common/extend.js'
 import type { Ts } from '../../common/ids.js'
 import type { Row } from '../../common/rows.js'
 import { laterTs, tsNext, tsZero } from '../../common/ts-codec.js'
@@ -160,7 +161,7 @@ export class Transaction {
 
   #scan(range: KeyRangeInput<TxnKeyInput>, options: TxnScanOptions, isReverse: boolean): TxnScan {
     const settings = toScanSettings(options)
-    const whole = { ...settings, ...toTxnRange(this.#services.keyspace, range), isReverse }
+    const whole = extend(settings, extend(toTxnRange(this.#services.keyspace, range), { isReverse }))
     const open = (): Promise<AsyncIterable<Row[]>> => this.#use(settings, async first => {
       const runs = this.#buffer.runs()
       const { scan, onFirstRow } = this.#buffer.scanStarts.narrow(whole)

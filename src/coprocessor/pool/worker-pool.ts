@@ -1,5 +1,6 @@
 import { availableParallelism } from 'node:os'
 import type { Env, Timer } from '../../common/env.js'
+import { extend } from '../../common/extend.js'
 import { Quota } from '../../common/quota.js'
 import type { Client } from '../../common/quota.js'
 import type { CoprocessorSettings } from '../api.js'
@@ -90,7 +91,7 @@ export class WorkerPool {
     const { client = insider } = task
     if (this.#tasks.take(client) === undefined) return undefined
     if (this.#bytes.take(client, bytesOf(task)) === undefined) return void this.#tasks.release(client)
-    const job: Job = { ...task, lane: this.#short, worker: undefined, crashes: 0, watchdog: undefined }
+    const job: Job = extend(task, { lane: this.#short, worker: undefined, crashes: 0, watchdog: undefined })
     this.#jobs.add(job)
     this.#enqueue(job, this.#short)
     return () => { this.#cancel(job) }

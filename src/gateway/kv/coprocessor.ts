@@ -1,5 +1,6 @@
 /** TiDB's push-down requests. This file handles the kvproto envelope; the plan inside it is opaque here. */
 import { emptyBytes } from '../../common/bytes.js'
+import { extend } from '../../common/extend.js'
 import type { KeyCodec } from '../../common/key-codec.js'
 import { rangesMax } from '../../coprocessor/api.js'
 import type { Coprocessor, CoprocessorData, CoprocessorRequest, CoprocessorResult, ExecutionDetails } from '../../coprocessor/api.js'
@@ -34,7 +35,7 @@ export function coprocessorCommands(calls: StoreCalls, service: Coprocessor | un
     const pending = call && cancels.of(call)
     const entry = { cancel: (): void => undefined }
     pending?.add(entry)
-    entry.cancel = service.run({ ...request, client: call }, result => {
+    entry.cancel = service.run(extend(request, { client: call }), result => {
       pending?.delete(entry)
       resolve(result)
     })

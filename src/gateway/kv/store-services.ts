@@ -1,4 +1,5 @@
 import { compareBytes, emptyBytes } from '../../common/bytes.js'
+import { extend } from '../../common/extend.js'
 import { encodeBytes } from '../../common/memcomparable.js'
 import type { Coprocessor } from '../../coprocessor/api.js'
 import { bareCommands } from '../keys/v1-calls.js'
@@ -75,7 +76,7 @@ const detailed = [
 function withDetails(commands: UnaryCalls<TikvService>, calls: StoreCalls): UnaryCalls<TikvService> {
   const timed = (run: Command): Command => async (request, caller) => {
     const response = await run(request, caller)
-    return response.regionError === undefined ? { ...response, execDetailsV2: calls.execDetails(caller) } : response
+    return response.regionError === undefined ? extend(response, { execDetailsV2: calls.execDetails(caller) }) : response
   }
   return { ...commands, ...Object.fromEntries(detailed.map(name => [name, timed(commands[name] as Command)])) }
 }

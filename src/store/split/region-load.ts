@@ -1,5 +1,6 @@
 import { compareBytes, copyBytes } from '../../common/bytes.js'
 import type { Random } from '../../common/env.js'
+import { extend } from '../../common/extend.js'
 import type { Flow } from '../../wire/schedule-messages.js'
 
 /** Keys sampled per second. */
@@ -76,7 +77,7 @@ export class RegionLoad {
 
   /** Updates `flow`, once a second. @param version  the epoch version. Totals from before a split are dropped: they cover other keys. */
   average(atMs: number, version: number): void {
-    const last = { ...this.#total, atMs, version }
+    const last = extend(this.#total, { atMs, version })
     this.#marks = [...this.#marks.filter(mark => mark.version === version).slice(-flowSeconds), last]
     const first = this.#marks[0]!
     const rate = (of: keyof Flow): number => Math.round((last[of] - first[of]) * 1_000 / Math.max(1, atMs - first.atMs))

@@ -1,3 +1,4 @@
+import { extend } from '../../common/extend.js'
 import type { RpcHandlerContext } from '../api.js'
 
 /** The most cancellations that are recorded per connection. Ignoring further ones only causes unneeded responses. */
@@ -11,7 +12,7 @@ export class CancelledRequests {
 
   /** The context for a request whose work stops when it is cancelled. */
   stoppable(id: number, context: RpcHandlerContext): RpcHandlerContext {
-    return { ...context, onAbandoned: stop => { (this.#stops ??= new Map()).set(id, stop) } }
+    return extend(context, { onAbandoned: (stop: () => void) => { (this.#stops ??= new Map()).set(id, stop) } })
   }
 
   /** Stops all running requests that can be stopped, because the connection has closed. */

@@ -1,4 +1,5 @@
 import { compareBytes } from '../../common/bytes.js'
+import { extend } from '../../common/extend.js'
 import type { StoreId, Ts } from '../../common/ids.js'
 import type { WaitForEntry } from '../../common/key-error.js'
 
@@ -20,7 +21,7 @@ export class WaitGraph {
   add(wait: WaitForEntry, storeId: StoreId): readonly WaitForEntry[] | undefined {
     const circle = this.#wayTo(wait.waitForTxn, wait.txn)
     if (circle !== undefined) return circle
-    const edge: Edge = { ...wait, storeId }
+    const edge: Edge = extend(wait, { storeId })
     const waits = this.#edges.get(wait.txn)
     if (waits === undefined) this.#edges.set(wait.txn, [edge])
     else waits.push(edge)

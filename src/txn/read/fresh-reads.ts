@@ -1,4 +1,5 @@
 import type { ServerError } from '../../common/errors.js'
+import { extend } from '../../common/extend.js'
 import type { Ts } from '../../common/ids.js'
 import { err, ok } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
@@ -14,8 +15,8 @@ type Done<Value> = (result: Result<Value, ServerError>) => void
 export const noGet = { ...nothingRead, errors: [], keysRead: 0 }
 export const noScan = { ...nothingRead, errors: [], resume: undefined }
 
-export const withReadTs = <Value>(respond: Done<Value>, readTs: () => Ts | undefined): Done<Value> => result => {
-  respond(result.ok ? ok({ ...result.value, readTs: readTs() }) : result)
+export const withReadTs = <Value extends object>(respond: Done<Value>, readTs: () => Ts | undefined): Done<Value> => result => {
+  respond(result.ok ? ok(extend(result.value, { readTs: readTs() }) as Value) : result)
 }
 
 /**
@@ -48,7 +49,7 @@ export class FreshReads {
     })
   }
 
-  #serve<Value>(respond: Done<Value>, nothing: NoInfer<Value>, read: (ts: Ts, done: Done<Value>) => void): void {
+  #serve<Value extends object>(respond: Done<Value>, nothing: NoInfer<Value>, read: (ts: Ts, done: Done<Value>) => void): void {
     this.#timestamps.obtain(ts => {
       if (ts === undefined) respond(ok(nothing))
       else read(ts, withReadTs(respond, () => ts))

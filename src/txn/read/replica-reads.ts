@@ -1,5 +1,6 @@
 import { equalBytes } from '../../common/bytes.js'
 import type { ServerError } from '../../common/errors.js'
+import { extend } from '../../common/extend.js'
 import type { Ts } from '../../common/ids.js'
 import { rangeOfKeys, singleKey, wholeRegion } from '../../common/key-range.js'
 import { limits } from '../../common/limits.js'
@@ -31,7 +32,7 @@ const ofReplica = (at: ReadAt): ReadAt => ({ ...at, isReplicaRead: true })
 const ofSafe = (at: ReadAt): ReadAt => at.isolation === 'SI' ? { ...at, isolation: 'RC' } : at
 
 /** For a read that sets `obtainsTs`: adds the timestamp to its response, or responds with `nothing` if the leader obtains none. */
-function stamping<Value>(
+function stamping<Value extends object>(
   { obtainsTs }: Requests['KvGet' | 'KvScan'], reply: (result: Result<Value, ServerError>) => void, nothing: NoInfer<Value>,
 ): { readonly respond: typeof reply; readonly obtained: ReadEnds['obtained'] } {
   if (obtainsTs !== true) return { respond: reply, obtained: undefined }
@@ -128,7 +129,7 @@ export class ReplicaReads {
         const [error] = errors
         const free = error?.kind === 'Locked' ? keys.findIndex(key => equalBytes(key, error.lock.key)) : 0
         if (free > 0) this.get({ ...request, keys: keys.slice(0, free) }, reply)
-        else respond(ok({ ...nothingRead, errors, keysRead: 1 }))
+        else respond(ok(extend(nothingRead, { errors, keysRead: 1 })))
       },
       answer: (view, seenAt) => { serveRows(view, packedRows(getRead(seenAt, keys, limits.responseBytesMax)), respond) },
     })
@@ -142,7 +143,7 @@ export class ReplicaReads {
     if (refusal !== undefined) return respond(err(refusal))
     const isServed = this.#serve(context, {
       range: singleKey(start), read: { at: ofReplica(request.at), keys: [start, end], isRange: true }, refused: respond, obtained,
-      blocked: errors => { respond(ok({ ...nothingRead, errors, resume: isReverse ? end : start })) },
+      blocked: errors => { respond(ok(extend(nothingRead, { errors, resume: isReverse ? end : start }))) },
       answer: (view, seenAt) => { serveRows(view, packedRows(scanRead(request, seenAt, endWithin(end, view.region))), respond) },
     })
     if (!isServed) (obtained === undefined ? this.#reads : this.#fresh).scan(request, reply)

@@ -1,5 +1,6 @@
 import { compareBytes, emptyBytes } from '../../common/bytes.js'
 import type { ServerError } from '../../common/errors.js'
+import { extend } from '../../common/extend.js'
 import type { KeyError } from '../../common/key-error.js'
 import { rangeBetween, singleKey, wholeRegion } from '../../common/key-range.js'
 import type { KeyRange } from '../../common/key-range.js'
@@ -71,7 +72,7 @@ export class TxnReads {
         return free === 0 ? this.#concurrency.blocking(reader, engineKeys[0]!)! : []
       })
       if (blocked.length > 0) {
-        return respond(ok({ ...nothingRead, errors: blocked, keysRead: 1 }))
+        return respond(ok(extend(nothingRead, { errors: blocked, keysRead: 1 })))
       }
       serveRows(viewed.value, packedRows(getRead(at, keys, limits.responseBytesMax)), respond)
     })
@@ -87,7 +88,7 @@ export class TxnReads {
       if (tooOld !== undefined) return respond(tooOld)
       const end = endWithin(request.end, viewed.value.region)
       const blocked = this.#arrive(at, reader => this.#concurrency.blockingIn(reader, start, end) ?? [])
-      if (blocked.length > 0) return respond(ok({ ...nothingRead, errors: blocked, resume: isReverse ? end : start }))
+      if (blocked.length > 0) return respond(ok(extend(nothingRead, { errors: blocked, resume: isReverse ? end : start })))
       serveRows(viewed.value, packedRows(scanRead(request, at, end)), respond)
     })
   }
@@ -241,6 +242,6 @@ function engineRangeOf(keys: readonly Uint8Array[]): KeyRange {
 /** @param end  the request's end, clipped to the region */
 export const scanRead = (
   { start, isReverse, rowsMax, keysOnly, sampleStep }: Requests['KvScan'], at: ReadAt, end: Uint8Array,
-): ScanRead => ({
-  ...at, kind: 'scan', start, end, isReverse, rowsMax, bytesMax: scanBytesMax, keysMax: scanKeysMax, keysOnly, sampleStep,
+): ScanRead => extend(at, {
+  kind: 'scan', start, end, isReverse, rowsMax, bytesMax: scanBytesMax, keysMax: scanKeysMax, keysOnly, sampleStep,
 })
