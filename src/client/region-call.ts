@@ -69,6 +69,8 @@ export interface CallParts {
 
 /** A read tries another peer after this long without a response, because the leader may be paused or partitioned. */
 const readAttemptMs = 2000
+/** An attempt gets at least this long for each request ahead of it. Repeating a queued request would only lengthen the store's queue. */
+const queuedRequestMs = 1
 /** Nothing is sent with less time left than this, because a write would most likely end undetermined. */
 const attemptMsMin = 10
 const ofReplica: RequestExtras = { ...noExtras, readMode: 'replica' }
@@ -207,7 +209,7 @@ export class RegionCall<N extends RpcName> {
       timeoutMs = Math.ceil(this.#deadlineMs - this.#parts.env.clock.monotonicMs())
       if (timeoutMs < attemptMsMin) return this.#expire()
     }
-    const attemptMs = this.#attemptMs
+    const attemptMs = Math.max(this.#attemptMs, window.inFlight * queuedRequestMs)
     const limitMs = timeoutMs
     if (timeoutMs > attemptMs) timeoutMs = attemptMs
     const context = route.context(peer, timeoutMs)

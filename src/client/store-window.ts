@@ -12,6 +12,7 @@ export class StoreWindow {
   readonly #waiting = new Fifo<() => void>()
   #inFlight = 0
 
+  get inFlight(): number { return this.#inFlight }
   get isFull(): boolean { return this.#inFlight >= inFlightMax }
 
   /** @param resume  called when a slot is free; it need not use the slot */

@@ -303,3 +303,16 @@ t.test('arguments are checked before anything is sent', async t => {
   t.throws(() => raw.scan({}, { pageRows: 0 }), { code: 'InvalidArgument' })
   t.same(cluster.asked(), [])
 })
+
+t.test('reads that queue behind thousands of others are not repeated', async t => {
+  const { cluster, env, raw } = await warm(one(), 10_000)
+  const handlers = cluster.handlers(1)
+  let freeAtMs = env.nowMs
+  cluster.handlers = () => ({
+    ...handlers,
+    RawGet: (...call) => { env.setTimer((freeAtMs += 0.75) - env.nowMs, () => { handlers.RawGet!(...call) }) },
+  })
+  const values = await env.settle(Promise.all(Array.from({ length: 4_000 }, () => raw.get('k'))))
+  t.ok(values.every(value => text(value) === 'v'))
+  t.equal(cluster.asked().length, 4_000)
+})
