@@ -20,6 +20,8 @@ export interface StoreLoad extends Flow {
   readonly isStopping: boolean
   /** How much of the last seconds the event loop was busy, from 1 to 100. Absent if the store does not measure it. */
   readonly busyPercent?: number | undefined
+  /** How long requests waited for the event loop, on average since the last heartbeat. Absent if the store does not measure it. */
+  readonly queueMs?: number | undefined
 }
 
 /** The event loop utilization (`busyPercent`) from which PD moves load to less busy stores. */

@@ -10,7 +10,8 @@ const store = {
   leaderBar: '', progress: { percent: 12.5, secondsLeft: -1 },
 }
 
-export const load: StoreLoad = { ...flow, busiest: [{ regionId: regionId(7), ...flow }], syncMs: 0.25, applyMs: 3, isStopping: true, busyPercent: 85 }
+export const load: StoreLoad = { ...flow, busiest: [{ regionId: regionId(7), ...flow }], syncMs: 0.25, applyMs: 3, isStopping: true, busyPercent: 85,
+  queueMs: 1.5 }
 
 export const scheduleRequests: { readonly [N in keyof ScheduleRequests]: readonly ScheduleRequests[N][] } = {
   GetScheduling: [{}],

@@ -3,7 +3,7 @@ import type { Clock, Env } from '../../common/env.js'
 import { mergeMetrics } from '../../common/merge-metrics.js'
 import { Histogram } from '../../common/histogram.js'
 import type { StoreId } from '../../common/ids.js'
-import { stageNames } from '../../common/request-trace.js'
+import { Stage, stageNames } from '../../common/request-trace.js'
 import type { RequestTrace, Waterfall } from '../../common/request-trace.js'
 import { ok } from '../../common/result.js'
 import type { DiskTimes } from '../../store/api.js'
@@ -32,6 +32,7 @@ export class LatencyRecorder implements DiskTimes {
   readonly #slow: SlowLog
   readonly #slowAppends: SlowLog
   #lastPuts: RequestGroup | undefined
+  #queued = { count: 0, sumMs: 0 }
   /** `server.time-requests`. A change does not affect requests in progress. */
   isOn = true
   /** Returns the load of the process and the coprocessor. The node that owns them sets it. */
@@ -90,6 +91,13 @@ export class LatencyRecorder implements DiskTimes {
       kind, regionId, key: firstKeyOf(kind, request), client: rpc.remote, waterfall: waterfallOf(trace!, result),
       outcome: result.ok ? keyErrorOf(result.value)?.kind ?? 'ok' : result.error.kind,
     }))
+  }
+
+  /** The mean wait for the event loop of the requests since the last call; undefined if none was timed. */
+  takeQueueMs(): number | undefined {
+    const [before, now] = [this.#queued, this.#stages[Stage.queue]!.read()]
+    this.#queued = now
+    return now.count === before.count ? undefined : (now.sumMs - before.sumMs) / (now.count - before.count)
   }
 
   onEngineWrite(): (() => void) | undefined {

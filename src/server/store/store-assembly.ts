@@ -248,6 +248,7 @@ export class StoreAssembly {
       },
       onResponse: response => { topology.learn(response) },
       resolved: () => this.txns?.resolved(),
+      takeQueueMs: () => this.latencies.takeQueueMs(),
       takeTraffic: () => this.store?.traffic.take(env.clock.monotonicMs()),
       links: () => this.#paths.report(),
       onShortOfSpace: (full, low) => { this.store?.onShortOfSpace(full, low) },

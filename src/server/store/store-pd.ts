@@ -47,6 +47,7 @@ export interface StorePdOptions {
   readonly resolved?: () => Pick<StoreStats, 'resolvedTs' | 'heldBy'> | undefined
   /** Called only when a heartbeat is sent, so that skipped or repeated heartbeats do not distort the counts. */
   readonly takeTraffic?: () => StoreStats['traffic']
+  readonly takeQueueMs?: () => number | undefined
   readonly links?: () => StoreStats['links']
   readonly v1Transactions?: Pick<V1Transactions, 'probe' | 'isHere' | 'isInCluster'>
   readonly storeId: StoreId
@@ -183,7 +184,7 @@ export class StorePdAdapter implements StorePd {
     v1Transactions?.probe()
     const report = {
       ...stats, ...this.#options.resolved?.(), traffic: this.#options.takeTraffic?.(), hasV1Transactions: v1Transactions?.isHere === true,
-      links: this.#options.links?.(),
+      links: this.#options.links?.(), load: stats.load && { ...stats.load, queueMs: this.#options.takeQueueMs?.() },
       // `stats` may be seconds old, and PD compares this with its own clock.
       wallMs: this.#options.env.clock.wallMs(),
     }

@@ -19,8 +19,8 @@ export interface ModelClients {
 
 /** The cost of a write in units of reads. It differs from PD's estimate on purpose, as real costs do. */
 const writeCost = { leader: 3, follower: 0.8 }
-/** A store at a share of its maximum load is busy for `share ** busyExponent` of the time, because its batches are smaller. */
-const busyExponent = 0.6
+/** The wait of a request at a store that is half used, and at one that limits its clients. */
+const queueMs = { half: 0.1, max: 20 }
 /** The most requests that are sampled per region at a time, which bounds the model's own CPU cost. */
 const samplesMax = 2_000
 
@@ -31,6 +31,9 @@ export class ModelLoad {
   rates: readonly number[] = []
   /** Reads per second that a store can serve. */
   capacityOf: (store: ModelStore) => number = () => 3_000
+  /** A store at a share of its maximum load is busy for `share ** busyExponent` of the time, because its batches are smaller. */
+  busyExponent = 0.6
+  reportsQueues = true
   readonly #model: PdModel
   readonly #watches = new Map<ModelStore, { readonly watch: BusyWatch; busyMs: number }>()
   readonly #dividers = new Map<ModelRegion, LoadDivider>()
@@ -106,9 +109,10 @@ export class ModelLoad {
     const { time } = this.#model
     const own = this.#watches.get(store) ?? { watch: new BusyWatch(), busyMs: 0 }
     this.#watches.set(store, own)
-    own.busyMs += 1_000 * used ** busyExponent
+    own.busyMs += 1_000 * used ** this.busyExponent
     if (own.watch.endSecond({ monotonicMs: () => time.now, wallMs: () => 0, busyMs: () => own.busyMs })) store.heartbeatAtMs = time.now
     store.busyPercent = own.watch.percent
+    store.queueMs = this.reportsQueues ? Math.min(queueMs.max, queueMs.half * used / Math.max(Number.EPSILON, 1 - used)) : undefined
   }
 }
 

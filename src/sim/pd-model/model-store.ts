@@ -22,6 +22,7 @@ export class ModelStore {
   isStopping = false
   /** How busy the store is, as ModelLoad computes it. */
   busyPercent: number | undefined
+  queueMs: number | undefined
   /** The store runs, but its messages do not reach PD. */
   isMute = false
   diedAtMs: number | undefined
@@ -56,7 +57,7 @@ export class ModelStore {
 
   /** @param noise  returns a random factor for each load figure */
   stats(noise: () => number): StoreStats {
-    const { storeId, capacityBytes, bytes, syncMs, isStopping, busyPercent } = this
+    const { storeId, capacityBytes, bytes, syncMs, isStopping, busyPercent, queueMs } = this
     const flows: RegionFlow[] = []
     for (const region of this.led) {
       if (region.reads + region.writes === 0) continue
@@ -72,6 +73,7 @@ export class ModelStore {
       heldBy: undefined,
       load: {
         reads: sum('reads'), writes: sum('writes'), writtenBytes: sum('writtenBytes'), busiest, syncMs, applyMs: 0, isStopping, busyPercent,
+        queueMs,
       },
     }
   }

@@ -1346,14 +1346,16 @@ export function writeStoreLoad(w: FrameWriter, v: StoreLoad): number {
   w.setU64(t + 12, v.writes)
   w.setU64(t + 20, v.writtenBytes)
   {
-    const list = w.offsetVector(t + 44, v.busiest.length)
+    const list = w.offsetVector(t + 52, v.busiest.length)
     for (let i = 0; i < v.busiest.length; i++) w.link(list + i * 4, writeRegionFlow(w, v.busiest[i]!))
   }
   w.setF64(t + 28, v.syncMs)
   w.setF64(t + 36, v.applyMs)
-  w.setU8(t + 52, v.isStopping ? 1 : 0)
+  w.setU8(t + 60, v.isStopping ? 1 : 0)
   if (v.busyPercent === undefined) w.absent(t, 18)
-  else w.setU32(t + 48, v.busyPercent)
+  else w.setU32(t + 56, v.busyPercent)
+  if (v.queueMs === undefined) w.absent(t, 20)
+  else w.setF64(t + 44, v.queueMs)
   return t
 }
 
@@ -1368,6 +1370,7 @@ export function readStoreLoad(r: BodyReader, t: number): StoreLoad {
     applyMs: r.fieldF64(t, vt, 14),
     isStopping: r.fieldU8(t, vt, 16) !== 0,
     busyPercent: r.fieldU32OrNone(t, vt, 18),
+    queueMs: r.fieldF64(t, vt, 20),
   }
 }
 

@@ -874,7 +874,7 @@ export const regionFlowLayout: Layout = {
 }
 
 export const storeLoadLayout: Layout = {
-  name: 'StoreLoad', isResponse: false, tableBytes: 56, vtable: [20, 56, 4, 12, 20, 44, 28, 36, 52, 48],
+  name: 'StoreLoad', isResponse: false, tableBytes: 64, vtable: [22, 64, 4, 12, 20, 52, 28, 36, 60, 56, 44],
   fields: [
     { path: 'reads', slot: 4, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'writes', slot: 6, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
@@ -884,6 +884,7 @@ export const storeLoadLayout: Layout = {
     { path: 'applyMs', slot: 14, bytes: 8, kind: FieldKind.F64, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'isStopping', slot: 16, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'busyPercent', slot: 18, bytes: 4, kind: FieldKind.U32, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'queueMs', slot: 20, bytes: 8, kind: FieldKind.F64, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 

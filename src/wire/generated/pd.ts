@@ -486,8 +486,13 @@ busyPercent():number|null {
   return offset ? this.bb!.readUint32(this.bb_pos + offset) : null;
 }
 
+queueMs():number|null {
+  const offset = this.bb!.__offset(this.bb_pos, 20);
+  return offset ? this.bb!.readFloat64(this.bb_pos + offset) : null;
+}
+
 static startStoreLoad(builder:flatbuffers.Builder) {
-  builder.startObject(8);
+  builder.startObject(9);
 }
 
 static addReads(builder:flatbuffers.Builder, reads:bigint) {
@@ -534,12 +539,16 @@ static addBusyPercent(builder:flatbuffers.Builder, busyPercent:number) {
   builder.addFieldInt32(7, busyPercent, 0);
 }
 
+static addQueueMs(builder:flatbuffers.Builder, queueMs:number) {
+  builder.addFieldFloat64(8, queueMs, 0);
+}
+
 static endStoreLoad(builder:flatbuffers.Builder):flatbuffers.Offset {
   const offset = builder.endObject();
   return offset;
 }
 
-static createStoreLoad(builder:flatbuffers.Builder, reads:bigint, writes:bigint, writtenBytes:bigint, busiestOffset:flatbuffers.Offset, syncMs:number, applyMs:number, isStopping:boolean, busyPercent:number|null):flatbuffers.Offset {
+static createStoreLoad(builder:flatbuffers.Builder, reads:bigint, writes:bigint, writtenBytes:bigint, busiestOffset:flatbuffers.Offset, syncMs:number, applyMs:number, isStopping:boolean, busyPercent:number|null, queueMs:number|null):flatbuffers.Offset {
   StoreLoad.startStoreLoad(builder);
   StoreLoad.addReads(builder, reads);
   StoreLoad.addWrites(builder, writes);
@@ -550,6 +559,8 @@ static createStoreLoad(builder:flatbuffers.Builder, reads:bigint, writes:bigint,
   StoreLoad.addIsStopping(builder, isStopping);
   if (busyPercent !== null)
     StoreLoad.addBusyPercent(builder, busyPercent);
+  if (queueMs !== null)
+    StoreLoad.addQueueMs(builder, queueMs);
   return StoreLoad.endStoreLoad(builder);
 }
 

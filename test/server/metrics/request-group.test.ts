@@ -23,9 +23,10 @@ class Endpoint {
   })
 
   /** @returns the context under which it is served */
-  put(context = plain): RequestContext {
+  put(context = plain, waitedMs = 0): RequestContext {
     const request = { context, key: emptyBytes, value: emptyBytes, ttlSeconds: 0 }
-    this.#handler(request, () => {}, { remote: '', role: 'client', nodeId: 0, features: 0n, arrivedAtMs: this.#env.clock.monotonicMs() })
+    const arrivedAtMs = this.#env.clock.monotonicMs() - waitedMs
+    this.#handler(request, () => {}, { remote: '', role: 'client', nodeId: 0, features: 0n, arrivedAtMs })
     return request.context
   }
 }
@@ -60,4 +61,14 @@ t.test('a request that differs or comes late has its own trace', async t => {
   t.not(late.trace, early.trace)
   late.trace!.enter(Stage.append)
   t.not(endpoint.put().trace, late.trace)
+})
+
+t.test('the mean wait for the event loop covers the requests since it was last taken', async t => {
+  const endpoint = new Endpoint()
+  const means = [[10, 10, 40], [], [6]].map(waitsMs => {
+    for (const waitedMs of waitsMs) endpoint.put(plain, waitedMs)
+    for (const answer of endpoint.answers.splice(0)) answer()
+    return endpoint.latencies.takeQueueMs()
+  })
+  t.same(means, [20, undefined, 6])
 })

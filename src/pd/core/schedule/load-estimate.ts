@@ -1,5 +1,6 @@
 /** Estimates what each region costs its leader and its replicas, in shares of an event loop. */
 import type { RegionId, StoreId } from '../../../common/ids.js'
+import { busyPercentMin } from '../../../wire/schedule-messages.js'
 import type { Flow } from '../../../wire/schedule-messages.js'
 import type { RegionTree } from '../region-tree.js'
 import { reportWindowMs } from './busy-stores.js'
@@ -11,6 +12,11 @@ import type { Report } from './busy-stores.js'
 const writeWork = { replica: 0.7, leader: 1.8, bytes: 4_096 }
 /** A store with less work per second is busy with something that moving regions would not change. */
 const workMin = 20
+/**
+ * Under many requests in flight all stores are busy, and only the one that limits the clients has a long queue. If the longest wait is at
+ * least `longMs`, a store counts as up to `discount` less busy, in proportion to how much shorter its own wait is.
+ */
+const queues = { longMs: 1, discount: 0.2 }
 /** Two stores count as equally loaded within `base`, plus allowances for load drift and sampling error in the averaged reports. */
 const tolerance = { base: 0.04, drift: 0.12, deviations: 2 }
 
@@ -22,7 +28,7 @@ export interface RegionCost {
 }
 
 export interface StoreEstimate {
-  /** The measured share of time in which its event loop was busy. */
+  /** The share of time in which its event loop was busy, less the discount for a short queue. */
   readonly busy: number
   /** The store's total estimated load. */
   readonly load: number
@@ -68,21 +74,35 @@ function averageWork(measured: ReadonlyMap<StoreId, readonly Report[]>, tree: Re
   return { regions, stores }
 }
 
+/** The mean wait of requests at each busy store that reports one. */
+function busyWaitsOf(measured: ReadonlyMap<StoreId, readonly Report[]>): ReadonlyMap<StoreId, number> {
+  return new Map([...measured].flatMap(([store, reports]) => {
+    const waitMs = meanOf(reports, report => report.load.queueMs ?? NaN)
+    return Number.isFinite(waitMs) && waitMs >= 0 && meanOf(reports, report => report.percent) >= busyPercentMin ? [[store, waitMs]] : []
+  }))
+}
+
 /**
  * Estimates each store's load. Neither requests nor busy time alone show a store's load. Requests differ in cost, and a store with few
  * requests is busier than they explain, because its batches are small. So a store's load is what its requests would cost on the busiest
- * store, kept between its busy share and the cube of that share. Saturated stores thereby count as equal, whatever their requests.
+ * store, kept between its busy share and the cube of that share. Saturated stores with equal queues thereby count as equal, whatever
+ * their requests.
  * @returns undefined if no busy store serves enough requests
  */
 export function estimateLoad(measured: ReadonlyMap<StoreId, readonly Report[]>, tree: RegionTree): LoadEstimate | undefined {
   const work = averageWork(measured, tree)
-  const all = [...measured].map(([storeId, reports]) =>
-    ({ storeId, reports, busy: meanOf(reports, report => report.percent) / 100, work: work.stores.get(storeId) ?? 0 }))
+  const waitsMs = busyWaitsOf(measured)
+  const longestMs = Math.max(0, ...waitsMs.values())
+  const all = [...measured].map(([storeId, reports]) => {
+    const share = meanOf(reports, report => report.percent) / 100
+    const shortness = longestMs < queues.longMs ? 0 : 1 - (waitsMs.get(storeId) ?? longestMs) / longestMs
+    return { storeId, reports, share, busy: share * (1 - queues.discount * shortness), work: work.stores.get(storeId) ?? 0 }
+  })
   const [busiest] = all.filter(store => store.work >= workMin).sort((left, right) => right.busy - left.busy || right.work - left.work)
   if (busiest === undefined) return undefined
-  const unit = busiest.busy / busiest.work
-  const stores = new Map(all.map(({ storeId, busy, work: own }) => {
-    const load = Math.min(busy, Math.max(busy ** 3, own * unit))
+  const unit = busiest.share / busiest.work
+  const stores = new Map(all.map(({ storeId, share, busy, work: own }) => {
+    const load = Math.min(share, Math.max(busy ** 3, own * unit))
     return [storeId, { busy, load, fixed: load, unit: own >= workMin ? load / own : unit }]
   }))
   const regions = new Map<RegionId, RegionCost>()
