@@ -22,6 +22,8 @@ export interface LoadCounts {
 }
 
 const program = fileURLToPath(new URL('./load-main.js', import.meta.url))
+/** Thousands of requests are in flight, and each young collection copies them all. A large young generation makes that rare. */
+const execArgv = [...process.execArgv, '--min-semi-space-size=128', '--max-semi-space-size=128']
 
 /** The client processes of one cluster. They take one command at a time. */
 export class Clients {
@@ -29,7 +31,7 @@ export class Clients {
 
   constructor(pd: string, count: number, seed: number, valueBytes: number) {
     this.#children = Array.from({ length: count }, (_, at) =>
-      fork(program, [pd, String(seed + at), String(valueBytes)], { stdio: ['ignore', 'inherit', 'inherit', 'ipc'] }))
+      fork(program, [pd, String(seed + at), String(valueBytes)], { execArgv, stdio: ['ignore', 'inherit', 'inherit', 'ipc'] }))
   }
 
   get pids(): readonly number[] { return this.#children.flatMap(child => child.pid ?? []) }

@@ -3,6 +3,7 @@ import { build } from 'hdr-histogram-js'
 import type { KarstClient } from '../../src/client/client.js'
 import { openConnection } from '../../src/server/connection.js'
 import { commandTls } from '../../src/server/network/command-tls.js'
+import { keepHeapContiguous } from '../../src/server/process/address-space.js'
 import { noLog } from '../../src/server/process/logging.js'
 import { inParallel } from '../harness/processes.js'
 import { clientTarget, valueMaker } from '../systems/client-target.js'
@@ -10,6 +11,7 @@ import { keyOf } from '../workloads/workloads.js'
 import type { LoadCommand, LoadCounts, LoadJob } from './clients.js'
 import { workloadOf } from './rows.js'
 
+keepHeapContiguous()
 const [pd = '', seed = '1', valueBytes = '256'] = process.argv.slice(2)
 const fill = { batchKeys: 200, lanes: 4 }
 const makeValue = valueMaker(Number(valueBytes), 'scale-out', Number(seed))
@@ -36,14 +38,19 @@ async function writeRecords({ row, keyspace, records }: LoadJob): Promise<void> 
 
 /** While a load runs, this raises its number of requests in flight. */
 function start({ row, keyspace, records, inFlight }: LoadJob): void {
-  const target = clientTarget(clientOf(keyspace), makeValue)
+  const client = clientOf(keyspace)
+  const target = clientTarget(client, makeValue)
   const next = workloadOf(row).make({ records, seed: 1_000 * Number(seed) + jobs++, theta: 0, batchKeys: 1, scanRows: 1 })
+  // The client of gets takes as much CPU time as the stores, so it draws its keys beforehand and calls the library directly.
+  const keys = row === 'get' ? Array.from({ length: records }, () => Buffer.from((next() as { readonly key: string }).key)) : []
+  let drawn = 0
   load.isRunning = true
   load.lanes.push(...Array.from({ length: inFlight - load.lanes.length }, async () => {
     while (load.isRunning) {
       const startedMs = performance.now()
       try {
-        await target.run(next())
+        if (row !== 'get') await target.run(next())
+        else if (await client.raw.get(keys[drawn++ % records]!) === undefined) throw new Error('a key is missing')
         counts.done++
         latenciesUs.recordValue(Math.ceil(1_000 * (performance.now() - startedMs)))
       } catch (error) {

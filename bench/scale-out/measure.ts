@@ -1,6 +1,7 @@
 /** Observations of a cluster under load. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { BenchError, metric } from '../harness/figures.js'
+import type { BenchOptions } from '../harness/options.js'
 import { cpuSeconds } from '../harness/processes.js'
 import type { LoadJob } from './clients.js'
 import { eventLoopCpuMs, machineTicks } from './cpu-caps.js'
@@ -40,31 +41,40 @@ async function readCounters({ stores, clients }: NodeCluster): Promise<{ readonl
   return { done: (await clients.count()).done, of }
 }
 
-/** Reading /metrics costs the stores CPU time, so it happens outside the time in which the rate is measured. */
-export async function measure(cluster: NodeCluster, seconds: number, cap: number | undefined, signal: AbortSignal): Promise<Window> {
+/** Reading /metrics stalls a capped store, which then compiles code for seconds. The windows begin after that. */
+const afterMetricsSeconds = 8
+
+/** Measures consecutive windows. The stores' counters are read before the first and after the last, so all windows share their means. */
+export async function measure(
+  cluster: NodeCluster, { rounds, seconds }: Pick<BenchOptions, 'rounds' | 'seconds'>, cap: number | undefined, signal: AbortSignal,
+): Promise<Window[]> {
   const { clients, storePids, pdPid } = cluster
   const read = async () => ({
     ...await clients.count(), atMs: performance.now(), ticks: machineTicks(), storesMs: storePids.map(cpuMs),
     loopsMs: storePids.map(eventLoopCpuMs), pdMs: cpuMs(pdPid), clientsMs: sumOf(clients.pids.map(cpuMs)),
   })
   const first = await readCounters(cluster)
-  await sleep(500, undefined, { signal })
-  const before = await read()
-  await sleep(1_000 * seconds, undefined, { signal })
-  const after = await read()
-  const last = await readCounters(cluster)
-  const [done, ms] = [after.done - before.done, after.atMs - before.atMs]
-  if (done === 0) throw new BenchError(`no operation completed in ${seconds} s: ${after.firstError ?? 'none failed either'}`)
-  const usedMs = (of: 'storesMs' | 'loopsMs'): number[] => after[of].map((total, at) => total - before[of][at]!)
-  const each = (name: Counter): number => (last.of(name) - first.of(name)) / (last.done - first.done)
-  return {
-    perSecond: 1_000 * done / ms, p99Ms: after.p99Ms,
-    storeShares: usedMs(cap === undefined ? 'loopsMs' : 'storesMs').map(used => used / ms / (cap ?? 1)),
-    idleShare: (after.ticks.idle - before.ticks.idle) / (after.ticks.all - before.ticks.all),
-    storeCpuUs: 1_000 * sumOf(usedMs('storesMs')) / done, pdCpuUs: 1_000 * (after.pdMs - before.pdMs) / done,
-    clientCpuUs: 1_000 * (after.clientsMs - before.clientsMs) / done,
-    requests: each('requests'), raftMessages: each('raftMessages'), raftFrames: each('raftFrames'), syncs: each('syncs'),
+  const readings: Awaited<ReturnType<typeof read>>[] = []
+  for (let round = 0; round <= rounds; round++) {
+    await sleep(1_000 * (round === 0 ? Math.min(seconds, afterMetricsSeconds) : seconds), undefined, { signal })
+    readings.push(await read())
   }
+  const last = await readCounters(cluster)
+  const each = (name: Counter): number => (last.of(name) - first.of(name)) / (last.done - first.done)
+  return readings.slice(1).map((after, round) => {
+    const before = readings[round]!
+    const [done, ms] = [after.done - before.done, after.atMs - before.atMs]
+    if (done === 0) throw new BenchError(`no operation completed in ${seconds} s: ${after.firstError ?? 'none failed either'}`)
+    const usedMs = (of: 'storesMs' | 'loopsMs'): number[] => after[of].map((total, at) => total - before[of][at]!)
+    return {
+      perSecond: 1_000 * done / ms, p99Ms: after.p99Ms,
+      storeShares: usedMs(cap === undefined ? 'loopsMs' : 'storesMs').map(used => used / ms / (cap ?? 1)),
+      idleShare: (after.ticks.idle - before.ticks.idle) / (after.ticks.all - before.ticks.all),
+      storeCpuUs: 1_000 * sumOf(usedMs('storesMs')) / done, pdCpuUs: 1_000 * (after.pdMs - before.pdMs) / done,
+      clientCpuUs: 1_000 * (after.clientsMs - before.clientsMs) / done,
+      requests: each('requests'), raftMessages: each('raftMessages'), raftFrames: each('raftFrames'), syncs: each('syncs'),
+    }
+  })
 }
 
 const placementSecondsMax = 90

@@ -16,7 +16,7 @@ export interface Row {
 /** In the order in which they run. Gets read the keys of the puts. */
 export const rows: readonly Row[] = [
   { name: 'put', about: 'raw puts', required: 3, inFlight: 256, warmUpSeconds: 90 },
-  { name: 'get', about: 'raw gets', required: 3.4, inFlight: 256, warmUpSeconds: 40 },
+  { name: 'get', about: 'raw gets', required: 3.4, inFlight: 512, warmUpSeconds: 40 },
   { name: 'txn', about: 'transactions of 2 keys', required: 2.6, inFlight: 32, warmUpSeconds: 300 },
 ]
 

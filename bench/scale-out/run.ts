@@ -24,8 +24,9 @@ const defaults = { seconds: 14, rounds: 5, records: 4_000 }
 /** A store that runs code for the first time has this multiple of its cap. Compiling takes seconds of CPU time, and would stall it. */
 const coldCapFactor = 4
 const coldSecondsMax = 40
-/** PD needs `seconds` to measure the stores and start to improve a placement. */
-const rest = { seconds: 14, secondsMax: 60 }
+/** PD needs `seconds` to measure the stores and start to improve a placement. It may take several such passes. */
+const rest = { seconds: 25, secondsMax: 180 }
+const firstMovesSecondsMax = 60
 /** Under their caps the stores run other code, such as that for slow requests, and compile it for about this long. */
 const cappedWarmUpSeconds = 60
 /** Work that takes 80 ms on a whole core, such as a full garbage collection, stalls a capped store for the default election timeout. */
@@ -141,7 +142,7 @@ class ScaleOut {
     // With the larger caps the machine can be the limit, so that no store is busy enough for PD to continue.
     const timer = setTimeout(() => { this.#cap(cluster.storePids) }, 1_000 * coldSecondsMax)
     const seconds = await spreadLoad(cluster, job, signal).finally(() => { clearTimeout(timer) })
-    if (!hasRecords) await awaitRest(cluster, 2, rest.secondsMax, signal)
+    if (!hasRecords) await awaitRest(cluster, 2, firstMovesSecondsMax, signal)
     this.#cap(cluster.storePids)
     return seconds
   }
@@ -169,7 +170,6 @@ class ScaleOut {
    */
   async #compare(row: Row, small: NodeCluster, large: NodeCluster): Promise<readonly [SizeResult, SizeResult]> {
     const { signal } = this.#context
-    const { rounds, seconds } = this.#options
     const both = <T>(work: (cluster: NodeCluster) => Promise<T>): Promise<[T, T]> => Promise.all([work(small), work(large)])
     const spread = await this.#step(`${row.about}: PD spreads the load`, () => both(one => this.#spread(one, row)))
     await this.#step(`${row.about}: warming up`, () => this.#warmUp(large, row).then(() => this.#warmUp(small, row)))
@@ -177,16 +177,10 @@ class ScaleOut {
       if (this.#caps !== undefined) await this.#sleep(this.#context.isGiven('warmUp') ? this.#options.warmUp : cappedWarmUpSeconds)
       await both(cluster => awaitRest(cluster, rest.seconds, rest.secondsMax, signal))
     })
-    const sizes = await both(async (cluster): Promise<SizeResult> => ({
+    const sizes = await this.#step(`${row.about}: measuring`, () => both(async (cluster): Promise<SizeResult> => ({
       stores: cluster.stores.length, inFlight: this.#job(cluster, row).inFlight, spreadSeconds: spread[cluster === small ? 0 : 1],
-      placement: await placementOf(cluster), windows: [],
-    }))
-    await this.#step(`${row.about}: measuring`, async () => {
-      for (let round = 0; round < rounds; round++) {
-        const windows = await both(cluster => measure(cluster, seconds, this.results.cap?.share, signal))
-        for (const [at, window] of windows.entries()) sizes[at]!.windows.push(window)
-      }
-    })
+      placement: await placementOf(cluster), windows: await measure(cluster, this.#options, this.results.cap?.share, signal),
+    })))
     await this.#stopLoads()
     return sizes
   }
