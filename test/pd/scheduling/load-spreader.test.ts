@@ -107,20 +107,27 @@ t.test('an evenly saturated cluster is left alone, even if its requests differ i
   t.same(changesIn(model, watchedMs), [0, 0])
 })
 
-t.test('among stores that are all busy, the one whose requests queue is relieved', async t => {
-  for (const [clients, each] of [[reads, perStore.reads], [writes, perStore.writes]] as const) {
-    const { model, load } = cluster('abcabcabcabc', 36)
-    // Under thousands of requests in flight, the other stores fill their time with small batches.
-    load.busyExponent = 0.05
-    load.clients = [{ ...clients, keyAt: share => uniform()(share < 0.06 ? share / 3 : 0.02 + (share - 0.06) * 0.98 / 0.94, 0) }]
-    model.run(8_000)
-    t.ok(model.stores.every(store => store.busyPercent! > 95))
-    const before = load.rates[0]! / (12 * each)
-    model.run(4 * minute)
-    const after = load.rates[0]! / (12 * each)
-    t.ok(before < 0.85 && after > 0.9, `from ${before} to ${after} of the capacity`)
-    t.same(changesIn(model, watchedMs), [0, 0])
-  }
+/** Under thousands of requests in flight, the stores with less load fill their time with small batches. */
+function unevenlyBusy(clients: ModelClients): ReturnType<typeof cluster> {
+  const { model, load } = cluster('abcabcabcabc', 36)
+  load.busyExponent = 0.05
+  load.clients = [{ ...clients, keyAt: share => uniform()(share < 0.06 ? share / 3 : 0.02 + (share - 0.06) * 0.98 / 0.94, 0) }]
+  model.run(8_000)
+  return { model, load }
+}
+
+t.test('among stores that are all busy, the one whose reads queue is relieved', async t => {
+  const { model, load } = unevenlyBusy(reads)
+  t.ok(model.stores.every(store => store.busyPercent! > 95))
+  const before = load.rates[0]! / (12 * perStore.reads)
+  model.run(2 * minute)
+  const after = load.rates[0]! / (12 * perStore.reads)
+  t.ok(before < 0.75 && after > 0.95, `from ${before} to ${after} of the capacity`)
+  t.same(changesIn(model, watchedMs), [0, 0])
+})
+
+t.test('written regions are not split for a queue alone', async t => {
+  t.same(changesIn(unevenlyBusy(writes).model, watchedMs), [0, 0])
 })
 
 t.test('stores that are all over 90% busy are left alone if they report no queues', async t => {

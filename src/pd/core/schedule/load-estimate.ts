@@ -14,9 +14,10 @@ const writeWork = { replica: 0.7, leader: 1.8, bytes: 4_096 }
 const workMin = 20
 /**
  * Under many requests in flight all stores are busy, and only the one that limits the clients has a long queue. If the longest wait is at
- * least `longMs`, a store counts as up to `discount` less busy, in proportion to how much shorter its own wait is.
+ * least `longMs`, a store counts as up to `discount` less busy, in proportion to how much shorter its own wait is. This applies only
+ * to reads: the splits that would even out writes shrink their Raft batches, which costs more than the balance gains.
  */
-const queues = { longMs: 1, discount: 0.2 }
+const queues = { longMs: 1, discount: 0.2, writeShareMax: 0.1 }
 /** Two stores count as equally loaded within `base`, plus allowances for load drift and sampling error in the averaged reports. */
 const tolerance = { base: 0.04, drift: 0.12, deviations: 2 }
 
@@ -74,11 +75,13 @@ function averageWork(measured: ReadonlyMap<StoreId, readonly Report[]>, tree: Re
   return { regions, stores }
 }
 
-/** The mean wait of requests at each busy store that reports one. */
+/** The mean wait of requests at each busy store that reports one and serves mostly reads. */
 function busyWaitsOf(measured: ReadonlyMap<StoreId, readonly Report[]>): ReadonlyMap<StoreId, number> {
   return new Map([...measured].flatMap(([store, reports]) => {
     const waitMs = meanOf(reports, report => report.load.queueMs ?? NaN)
-    return Number.isFinite(waitMs) && waitMs >= 0 && meanOf(reports, report => report.percent) >= busyPercentMin ? [[store, waitMs]] : []
+    const isRead = reports.every(({ load }) => load.writes <= queues.writeShareMax * (load.reads + load.writes))
+    const isBusy = meanOf(reports, report => report.percent) >= busyPercentMin
+    return isRead && isBusy && Number.isFinite(waitMs) && waitMs >= 0 ? [[store, waitMs]] : []
   }))
 }
 
