@@ -946,6 +946,8 @@ interface StoreLoad extends Flow {
     readonly isStopping: boolean;
     /** How much of the last seconds the event loop was busy, from 1 to 100. Absent if the store does not measure it. */
     readonly busyPercent?: number | undefined;
+    /** How long requests waited for the event loop, on average since the last heartbeat. Absent if the store does not measure it. */
+    readonly queueMs?: number | undefined;
 }
 interface SchedulerStatus {
     readonly name: string;
@@ -2633,6 +2635,7 @@ declare class RouteFinder {
  */
 declare class StoreWindow {
     #private;
+    get inFlight(): number;
     get isFull(): boolean;
     /** @param resume  called when a slot is free; it need not use the slot */
     wait(resume: () => void): void;
