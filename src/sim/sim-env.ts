@@ -110,6 +110,7 @@ export class SimNode {
 
 /** A machine's two clocks. The monotonic one runs a little fast or slow; the wall clock may also jump. */
 export class SimClock implements Clock {
+  competesForCores: Clock['competesForCores']
   #rate = 1
   #monotonicBase: number
   #wallOffset: number

@@ -11,6 +11,8 @@ export const defaultStoreConfig: StoreConfig = {
   raftMessageBytesMax: mebibyte,
   raftInflightMessagesMax: 256,
   lazyAppendMs: 50,
+  groupCommitMs: 40,
+  groupCommitMargin: 4,
   uncommittedBytesMax: 64 * mebibyte,
   proposalsPendingMax: 65_536,
   applyPendingBytesMax: 64 * mebibyte,
@@ -53,7 +55,7 @@ export function validateStoreConfig(config: StoreConfig): readonly string[] {
   const check = (good: boolean, text: string): void => { if (!good) mistakes.push(text) }
   const { tickMs, heartbeatTicks, electionTicksMin, leaseTicks, leaseMs } = config
   for (const [name, value] of Object.entries(config) as [string, number][]) {
-    const least = name === 'reserveDiskBytes' || name === 'lazyAppendMs' ? 0 : 1
+    const least = ['reserveDiskBytes', 'lazyAppendMs', 'groupCommitMs', 'groupCommitMargin'].includes(name) ? 0 : 1
     check(Number.isFinite(value) && value >= least, `${name} must be at least ${least}, not ${value}`)
   }
   check(electionTicksMin > heartbeatTicks, `electionTicksMin (${electionTicksMin}) must exceed heartbeatTicks (${heartbeatTicks})`)

@@ -67,6 +67,7 @@ export function storeMetrics(parts: CountedParts): Readonly<Record<string, numbe
     engine_memtable_bytes: stats.memtableBytes, engine_pending_compaction_bytes: stats.pendingCompactionBytes,
     engine_level0_files: stats.level0Files ?? 0, store_compaction_backlog_ratio: shared.backlog.level,
     store_writes_paused_seconds_total: shared.backlog.pausedMs / 1_000, snapshots_delayed_total: shared.backlog.snapshotsDelayed,
+    store_write_groups_total: shared.group.count,
     engine_stalled: stats.stalled ? 1 : 0, engine_reads_waiting: stats.readsWaiting,
     engine_range_tombstones: stats.rangeTombstones, ...quarantine.metrics(), ...sweeper?.metrics(), ...versions?.metrics(),
     ...shared.pins.metrics(),

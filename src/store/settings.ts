@@ -10,6 +10,10 @@ export interface StoreConfig {
   readonly raftInflightMessagesMax: number
   /** How long entries may be withheld from followers that the quorum does not need. 0: they never are. */
   readonly lazyAppendMs: number
+  /** How long a write may wait for others while the store competes for cores. 0: it never does. */
+  readonly groupCommitMs: number
+  /** The writes in flight that no group waits for, because their number varies by chance. */
+  readonly groupCommitMargin: number
   readonly uncommittedBytesMax: number
   readonly proposalsPendingMax: number
   /** Limit on committed bytes, over all regions, that are waiting for the engine. Above it, no more entries are taken from Raft. */

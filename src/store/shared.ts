@@ -29,6 +29,7 @@ import { RegionTable } from './region-table.js'
 import { SafePoint } from './gc/safe-point.js'
 import { Timetable } from './peer/timetable.js'
 import { CompactionBacklog } from './write/compaction-backlog.js'
+import { GroupCommit } from './write/group-commit.js'
 import { WriteLedger } from './write/write-ledger.js'
 
 /** Counters since the process started, for /metrics. */
@@ -115,6 +116,7 @@ export class StoreShared {
   readonly reclaimer: Reclaimer
   readonly clearedRanges: ClearedRanges = new ClearedRanges(this)
   readonly backlog: CompactionBacklog<Peer>
+  readonly group: GroupCommit<Peer>
   readonly counters: StoreCounters = {
     turns: 0, regionTicks: 0, appends: 0, syncs: 0, writes: 0, leaseReads: 0, indexReads: 0, replicaReads: 0, messagesIn: 0,
     messagesRefused: 0,
@@ -166,6 +168,10 @@ export class StoreShared {
     this.reclaimer = new Reclaimer(engine, deps.config)
     this.backlog = new CompactionBacklog({
       clock: deps.env.clock, config: deps.config, later: (ms, run) => { this.later(ms, run) }, resume,
+    })
+    this.group = new GroupCommit({
+      clock: deps.env.clock, config: deps.config, ledger: this.ledger, resume,
+      later: (ms, run) => deps.env.setTimer(ms, () => { this.guarded(run) }),
     })
     this.safePoint = new SafePoint(this.log)
     this.applier = new Applier({

@@ -326,7 +326,7 @@ class Store implements StoreApi {
     const write: QueuedWrite = { records, bytes: records.length, version: peer.region!.epoch.version, done, options, trace: context.trace }
     this.#shared.ledger.begin(write)
     peer.queue.push(write)
-    this.#turn.markDirty(peer)
+    this.#shared.group.add(peer, write.bytes)
   }
 
   deleteRows(job: RowDeletes, done: (result: Result<unknown, ServerError>) => void): void { deleteRows(this, job, done) }

@@ -158,6 +158,7 @@ export class Turn {
     }
     if (this.pump.hasBacklog) this.schedule()
     shared.backlog.onTurnEnd()
+    shared.group.onTurnEnd()
   }
 
   #release(): void {
@@ -177,7 +178,7 @@ export class Turn {
   }
 
   #gather(peer: Peer, work: Gathered): void {
-    if (peer.queue.length > 0) {
+    if (peer.queue.length > 0 && !peer.awaitsGroup) {
       this.lazyFollowers.beforeProposing(peer)
       peer.proposeQueued(this.#answers)
     }

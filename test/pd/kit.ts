@@ -74,12 +74,14 @@ export interface NodeClock { wallOffsetMs: number; rate: number }
 /** An Env that dies: nothing runs after kill(). */
 export class TestEnv implements Env {
   isDead = false
+  competesForCores = false
   readonly clockState: NodeClock = { wallOffsetMs: 1_700_000_000_000, rate: 1 }
   constructor(readonly world: World, readonly name: string) {}
 
   readonly clock = {
     monotonicMs: (): number => this.world.nowMs,
     wallMs: (): number => Math.floor(this.world.nowMs * this.clockState.rate + this.clockState.wallOffsetMs),
+    competesForCores: (): boolean => this.competesForCores,
   }
   readonly random = {
     float: (): number => this.world.random(),

@@ -257,6 +257,7 @@ const sentences: Readonly<Record<string, string>> = {
   store_apply_bytes_pending: 'Size of committed writes submitted to the engine but not yet visible.',
   store_compaction_backlog_ratio: 'How far compaction is behind: 0 while it keeps up, 1 when writes stall or are rejected.',
   store_writes_paused_seconds_total: 'Time for which the store has delayed writes because compaction was behind.',
+  store_write_groups_total: 'Groups of writes that waited to be replicated together, because the store competes for cores.',
   store_writes_refused_engine_behind: 'Writes rejected because the engine was not keeping up.',
   txn_oldest_lock_seconds: 'Age of the oldest open transaction that delays stale reads and watches in regions led by this store.',
   txn_regions_moving: 'Regions led by this store with transactional writes, or with a lock that holds back their resolved timestamp.',

@@ -2,6 +2,7 @@ import { loadAddon } from '#first-use'
 import type { Clock } from '../../common/env.js'
 import type { Addon } from '../../engine/native.js'
 import { busyClock } from './busy-clock.js'
+import { competesForCores } from './shared-cores.js'
 
 let loaded: Addon | undefined
 
@@ -11,7 +12,9 @@ const addon = (): Addon => loaded ??= loadAddon() as Addon
 /** The clock of PD members and stores. Leases need CLOCK_BOOTTIME, which keeps counting while the machine is suspended. */
 export function bootClock(): Clock {
   const native = addon()
-  return { monotonicMs: () => native.bootTimeMs(), wallMs: Date.now, cpuMs: () => native.threadCpuMs(), busyMs: busyClock() }
+  return {
+    monotonicMs: () => native.bootTimeMs(), wallMs: Date.now, cpuMs: () => native.threadCpuMs(), busyMs: busyClock(), competesForCores,
+  }
 }
 
 export interface TurnCpu {

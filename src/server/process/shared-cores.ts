@@ -17,6 +17,12 @@ const lookMs = 1_000
 const shareMin = { run: 0.15, wait: 0.1 }
 /** Cores stop counting as shared after this many consecutive checks without contention, so that a short pause in the load is ignored. */
 const quietLooksMin = 5
+const competitionLookMs = 200
+
+function isContended(before: CpuTimes, now: CpuTimes): boolean {
+  const wallMs = now.wallMs - before.wallMs
+  return now.runMs - before.runMs >= shareMin.run * wallMs && now.waitMs - before.waitMs >= shareMin.wait * wallMs
+}
 
 /**
  * Decides whether a busy event loop competes for cores with other processes, as when several stores and their clients share a host.
@@ -33,14 +39,39 @@ export class CoreContention {
     const before = this.#before
     const passed = (name: keyof CpuTimes): number => now[name] - before[name]
     this.#before = now
-    const isBusy = passed('runMs') >= shareMin.run * passed('wallMs')
-    const isWaiting = passed('waitMs') >= shareMin.wait * passed('wallMs')
     // Cores do not count as shared while this process's own scans and compactions compete, because the event loop must keep preempting
     // them.
     const ownThreadsMs = passed('processMs') - passed('runMs')
     const hasOwnRivals = ownThreadsMs > Math.max(passed('runMs'), shareMin.run * passed('wallMs'))
-    this.#quietLooks = isBusy && isWaiting ? 0 : this.#quietLooks + 1
+    this.#quietLooks = isContended(before, now) ? 0 : this.#quietLooks + 1
     this.isShared = !hasOwnRivals && (this.#quietLooks === 0 || (this.isShared && this.#quietLooks < quietLooksMin))
+  }
+}
+
+/**
+ * Decides whether a busy event loop competes for cores with any thread, also of its own process. It checks only while it is asked, so the
+ * verdict on one burst of load holds when the next begins.
+ */
+export class Competition {
+  readonly #read: () => CpuTimes | undefined
+  #before: CpuTimes
+  #lookedAtMs: number
+  #quietLooks = quietLooksMin
+
+  constructor(start: CpuTimes, read: () => CpuTimes | undefined) {
+    this.#read = read
+    this.#before = start
+    this.#lookedAtMs = start.wallMs
+  }
+
+  isOn(wallMs: number): boolean {
+    if (wallMs - this.#lookedAtMs >= competitionLookMs) {
+      this.#lookedAtMs = wallMs
+      const now = this.#read()
+      this.#quietLooks = now !== undefined && isContended(this.#before, now) ? 0 : this.#quietLooks + 1
+      this.#before = now ?? this.#before
+    }
+    return this.#quietLooks < quietLooksMin
   }
 }
 
@@ -55,6 +86,11 @@ function cpuTimes(): CpuTimes | undefined {
   }
 }
 
+let competes = (): boolean => false
+
+/** `Clock.competesForCores`. Always false without `yieldOnSharedCores`. */
+export const competesForCores = (): boolean => competes()
+
 /** Runs the event loop under SCHED_BATCH while its cores are shared: it keeps its CPU share, but waits for the end of a time slice. */
 export function yieldOnSharedCores(): void {
   const start = cpuTimes()
@@ -65,4 +101,6 @@ export function yieldOnSharedCores(): void {
     if (now !== undefined) contention.look(now)
     if (contention.isShared !== wasShared) (loadAddon() as Addon).setBatchScheduling(contention.isShared ? 1 : 0)
   }, lookMs).unref()
+  const competition = new Competition(start, cpuTimes)
+  competes = () => competition.isOn(performance.now())
 }

@@ -15,6 +15,8 @@ export interface ClusterPlan {
   readonly safetyMs: number
   readonly faults: FaultPlan
   readonly store: StoreConfig
+  /** The stores act as if they competed for cores, and so let writes wait for each other. */
+  readonly groupsWrites?: boolean
   readonly pd: Partial<PdConfig>
   readonly disk: {
     readonly inlineBytesMax: number
@@ -190,7 +192,7 @@ function drawSwarm(random: SimRandom, disksFail: boolean): ClusterPlan {
       mergeScheduleLimit: merging.pick([0, 0, 1, 8])!, splitMergeIntervalMs: merging.pick([300, 3_000])!,
     },
     disk: { inlineBytesMax: random.pick([64, 16 << 10])!, persistChance: random.pick([0, 0.01, 0.2])!, ...drawStalls(stalls) },
-    diskFaults,
+    diskFaults, groupsWrites: random.fork('cores').chance(0.25),
     raft: {
       loss: noisy ? random.pick([0, 0.01, 0.1])! : 0, duplicate: noisy ? random.pick([0.02, 0.1, 0.3])! : 0,
       lateMs: random.pick([20, 200, 2_000])!,
@@ -258,7 +260,7 @@ function drawStoreConfig(random: SimRandom): StoreConfig {
     raftMessageBytesMax: random.pick([60, 400, 1 << 20])!, raftInflightMessagesMax: random.pick([1, 4, 256])!,
     logGcTickMs: random.pick([100, 1_000])!, logGcCountLimit: random.pick([3, 20, 200])!, idleFlushMs: random.pick([100, 700, 5_000])!,
     snapshotChunkBytes: random.pick([60, 256 << 10])!, regionHeartbeatMs: 1_000, storeHeartbeatMs: 700, peerStaleMs: 3_000,
-    snapshotConcurrencyMax: random.pick([1, 4])!, stableMs: 500, ingestIdleMs: 2_500,
+    snapshotConcurrencyMax: random.pick([1, 4])!, stableMs: 500, ingestIdleMs: 2_500, groupCommitMargin: 0,
   }
 }
 
@@ -272,7 +274,7 @@ export function describeCluster(plan: ClusterPlan): string {
     `raft loss=${raft.loss} dup=${raft.duplicate} late=${raft.lateMs}ms; message=${store.raftMessageBytesMax}B ` +
     `inflight=${store.raftInflightMessagesMax} gc=${store.logGcCountLimit}/${store.logGcTickMs}ms flush=${store.idleFlushMs}ms ` +
     `chunk=${store.snapshotChunkBytes}B persist=${plan.disk.persistChance} stall=${plan.disk.stallChance}/${plan.disk.stallMeanMs}ms ` +
-    `slow-reads=${plan.disk.slowReadChance}; ` +
+    `slow-reads=${plan.disk.slowReadChance} group-commit=${plan.groupsWrites === true}; ` +
     `${plan.clients}x${plan.loops} clients ${plan.keys} keys think=${plan.thinkMs}ms fleeting=${plan.fleetingMs}ms ` +
     `probe=${plan.probeMs}ms pd=${plan.pdProbeMs}ms/${plan.pd.compactEntries} life=${plan.pd.gcLifeTimeMs}ms ` +
     `merges=${plan.pd.mergeScheduleLimit} barriers=${plan.barrierMs}ms ` +

@@ -47,6 +47,7 @@ export class StoreHost {
 
   boot(): void {
     this.ended()
+    this.node.clock.competesForCores = () => this.world.plan.groupsWrites === true
     const env = this.node.boot()
     this.node.enter(env, () => { this.world.watch(this.node, env, this.#start(env)) })
   }

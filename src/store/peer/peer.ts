@@ -75,6 +75,7 @@ export class Peer implements Locality {
   /** The term in which this leader saw an entry of its own become visible. From then on its view of the region is current. */
   knownTerm: Term | undefined
   queue: QueuedWrite[] = []
+  awaitsGroup = false
   /** A Raft snapshot is being installed. Raft's later log writes wait in `held`, in order. */
   isInstalling = false
   readonly held: { readonly asked: Message; readonly mustSync: boolean }[] = []
@@ -199,8 +200,8 @@ export class Peer implements Locality {
   }
   get hasWork(): boolean {
     if (this.isRemoved || this.isTaken) return false
-    return (this.queue.length > 0 && !this.isHandingOver && !this.#context.backlog.isWaiting(this)) || this.driver.rounds.hasQueued ||
-      this.node.hasReady() || (this.held.length > 0 && !this.isInstalling)
+    return (this.queue.length > 0 && !this.awaitsGroup && !this.isHandingOver && !this.#context.backlog.isWaiting(this)) ||
+      this.driver.rounds.hasQueued || this.node.hasReady() || (this.held.length > 0 && !this.isInstalling)
   }
   get hardState(): HardState { return { term: this.node.term, vote: this.node.vote, commit: this.node.committed } }
 

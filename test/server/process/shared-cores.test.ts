@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs'
 import t from 'tap'
 import { loadAddon } from '#first-use'
 import type { Addon } from '../../../src/engine/native.js'
-import { CoreContention } from '../../../src/server/process/shared-cores.js'
+import { Competition, CoreContention } from '../../../src/server/process/shared-cores.js'
 
 /** Milliseconds of one second: the event loop on a core and waiting for one, and the other threads of the process. */
 type Second = readonly [run: number, wait: number, others: number]
@@ -27,6 +27,17 @@ t.test('only a busy event loop that waits for other processes shares its cores',
 t.test('it outlasts a short pause, but ends at once when the store scans or compacts', async t => {
   t.same(verdicts(shared, idle, idle, idle, idle, idle), [true, true, true, true, true, false])
   t.same(verdicts(shared, [5, 0, 900]), [true, false])
+})
+
+t.test('competition is noticed within 200 ms, outlasts a pause, and ends after a second of load without it', async t => {
+  let times = { wallMs: 0, runMs: 0, waitMs: 0, processMs: 0 }
+  const competition = new Competition(times, () => times)
+  const after = (ms: number, [run, wait]: Second): boolean => {
+    times = { ...times, wallMs: times.wallMs + ms, runMs: times.runMs + run * ms / 1_000, waitMs: times.waitMs + wait * ms / 1_000 }
+    return competition.isOn(times.wallMs)
+  }
+  t.same([after(100, shared), after(100, shared), after(60_000, idle), after(200, shared)], [false, true, true, true])
+  t.same([1, 2, 3, 4, 5].map(() => after(200, [900, 10, 0])), [true, true, true, true, false])
 })
 
 t.test('the addon switches the policy of this thread', async t => {
