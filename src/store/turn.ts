@@ -110,6 +110,7 @@ export class Turn {
     }
     if (!peer.stepSteady(envelope, this.#arrivalMs)) return false
     if (message.type === MessageType.AppendResponse) this.lazyFollowers.onMessage(peer, message)
+    else if (message.entries.length > 0) shared.group.followedAtMs = this.#arrivalMs
     if (!peer.isDirty && peer.hasWork) this.markDirty(peer)
     return true
   }

@@ -11,6 +11,8 @@ export const groupLimits = {
   patience: 1.6,
   /** The estimate of the writes in flight shrinks by this factor with each write that does not reach it. */
   decay: 0.995,
+  /** Writes wait only if another leader has sent entries within this time. Otherwise the cores would have little else to do. */
+  othersMs: 100,
 } as const
 
 /** The weight of a group in the mean wait. */
@@ -47,6 +49,8 @@ export class GroupCommit<Peer extends Member> {
   #inFlight = 0
   #isOpen = false
   #timer: Timer | undefined
+  /** When entries from another store last arrived. */
+  followedAtMs = -Infinity
   /** The number of groups that have waited, for /metrics. */
   count = 0
 
@@ -78,6 +82,7 @@ export class GroupCommit<Peer extends Member> {
   onTurnEnd(): void {
     const { clock, config } = this.#ports
     this.#isOpen = this.#wanted > 1 && config.groupCommitMs > 0 && clock.competesForCores?.() === true
+      && clock.monotonicMs() - this.followedAtMs < groupLimits.othersMs
     if (!this.#isOpen && this.#waiting.length > 0) this.#close()
   }
 

@@ -2,35 +2,49 @@
 import t from 'tap'
 import type { StoreConfig } from '../../../src/store/api.js'
 import { defaultStoreConfig } from '../../../src/store/config.js'
-import { groupLimits } from '../../../src/store/write/group-commit.js'
+import { GroupCommit, groupLimits } from '../../../src/store/write/group-commit.js'
 import { names, Stores } from '../situation-kit.js'
 
 class Loaded extends Stores {
-  constructor(competes = true, config: Partial<StoreConfig> = {}) {
+  #isEnding = false
+
+  /** @param hasOthers  store 2 leads a region that is written every 60 ms */
+  constructor(competes = true, config: Partial<StoreConfig> = {}, hasOthers = true) {
     super(3, config)
+    this.lead(this.splitOff('b'), 2)
     for (const id of [this.splitOff('k010'), this.splitOff('k020'), 1]) this.lead(id, 1)
     this.on(1).env.competesForCores = competes
+    const writeElsewhere = (): void => {
+      if (!this.#isEnding) this.put(this.on(2), 'a', 'other')
+      this.world.at(this.world.nowMs + 60, writeElsewhere)
+    }
+    if (hasOthers) writeElsewhere()
+    this.world.runFor(200)
+  }
+
+  override mustAgree(...given: Parameters<Stores['mustAgree']>): void {
+    this.#isEnding = true
+    this.world.runFor(200)
+    super.mustAgree(...given)
   }
 
   get groups(): number { return this.figure('store_write_groups_total') }
 
   /** Each client writes its own key in a loop, with a pause of up to 10 ms. All writes have ended when it returns. */
-  load(clients: number, ms: number, value = ''): { readonly syncsPerWrite: number; readonly slowestMs: number; readonly lost: string[] } {
+  load(clients: number, ms: number, value = ''): { readonly syncsPerWrite: number; readonly lost: string[] } {
     const { world } = this
     const syncs = (): number => this.on(1).store!.metrics()['raft_log_syncs_total']!
     const [syncsBefore, endMs] = [syncs(), world.nowMs + ms]
     const writers = names('k', clients).map(key => ({ key, count: 0, atMs: world.nowMs, put: undefined as ReturnType<Stores['put']> | undefined }))
-    let slowestMs = 0
     for (; world.nowMs < endMs || writers.some(({ put }) => put !== undefined); world.runFor(0.25)) {
       for (const one of writers) {
         if (one.put === undefined && world.nowMs >= one.atMs && world.nowMs < endMs) one.put = this.put(this.on(1), one.key, value + ++one.count)
-        if (one.put !== undefined) slowestMs = Math.max(slowestMs, world.nowMs - one.atMs)
-        if (slowestMs > 1_000 || one.put?.result?.ok === false) throw new Error(`the write of ${one.key} has failed or hangs`)
+        if (world.nowMs > endMs + 1_000 || one.put?.result?.ok === false) throw new Error(`the write of ${one.key} has failed or hangs`)
         if (one.put?.result !== undefined) Object.assign(one, { put: undefined, atMs: world.nowMs + 10 * world.random() })
       }
     }
     const syncsPerWrite = (syncs() - syncsBefore) / writers.reduce((sum, { count }) => sum + count, 0)
-    return { syncsPerWrite, slowestMs, lost: writers.filter(({ key, count }) => this.mustGet(key) !== value + count).map(({ key }) => key) }
+    return { syncsPerWrite, lost: writers.filter(({ key, count }) => this.mustGet(key) !== value + count).map(({ key }) => key) }
   }
 
   /** Leaves one write waiting for the clients of a burst, which do not return. */
@@ -54,18 +68,37 @@ t.test('the writes of several regions share syncs, and all are stored', async t 
   grouped.mustAgree(t)
 })
 
-t.test('no write waits if few are in flight, if it is large, or if the setting is 0', async t => {
-  const [few, large, off] = [new Loaded(), new Loaded(), new Loaded(true, { groupCommitMs: 0 })]
+t.test('no write waits if few are in flight, if it is large, if the setting is 0, or if no other leader has writes', async t => {
+  const [few, large, off, only] = [new Loaded(), new Loaded(), new Loaded(true, { groupCommitMs: 0 }), new Loaded(true, {}, false)]
   few.load(defaultStoreConfig.groupCommitMargin + 1, 300)
   large.load(12, 30, 'v'.repeat(groupLimits.bytesMax))
   off.load(30, 300)
-  t.same([few.groups, large.groups, off.groups], [0, 0, 0])
+  only.load(30, 300)
+  t.same([few.groups, large.groups, off.groups, only.groups], [0, 0, 0, 0])
 })
 
-t.test('the setting bounds the wait', async t => {
-  const clusters = [new Loaded(false), new Loaded(true, { groupCommitMs: 1 }), new Loaded()]
-  const [alone, bounded, free] = clusters.map(stores => stores.load(30, 500).slowestMs)
-  t.ok(bounded! <= alone! + 1 && free! > alone! + 1, `${alone}, ${bounded} and ${free} ms`)
+t.test('the wait for a group that never fills grows from 1 ms to the setting, and no further', async t => {
+  let nowMs = 0
+  let expire = (): void => {}
+  const waits: number[] = []
+  const peer = { queue: [1], awaitsGroup: false }
+  const group = new GroupCommit({
+    clock: { monotonicMs: () => nowMs, competesForCores: () => true }, config: defaultStoreConfig, ledger: { count: 100 }, resume: () => {},
+    later: (delayMs, run) => {
+      waits.push(delayMs)
+      expire = () => { nowMs += delayMs; run() }
+      return { cancel: () => {} }
+    },
+  })
+  group.add(peer, 10)
+  while (waits.length < 100) {
+    group.followedAtMs = nowMs
+    group.onTurnEnd()
+    group.add(peer, 10)
+    if (!peer.awaitsGroup) throw new Error('the write did not wait')
+    expire()
+  }
+  t.same([waits[0], Math.max(...waits), peer.awaitsGroup], [1, defaultStoreConfig.groupCommitMs, false])
 })
 
 t.test('when the clients leave, only one more write waits', async t => {
