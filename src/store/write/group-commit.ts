@@ -11,6 +11,8 @@ export const groupLimits = {
   patience: 1.6,
   /** The estimate of the writes in flight shrinks by this factor with each write that does not reach it. */
   decay: 0.995,
+  /** Earlier writes are slow if they outlast a wait of this length. */
+  slowMs: 10,
   /** Writes wait only if another leader has sent entries within this time. Otherwise the cores would have little else to do. */
   othersMs: 100,
 } as const
@@ -45,8 +47,10 @@ export class GroupCommit<Peer extends Member> {
   #bytes = 0
   #sinceMs = 0
   #meanWaitMs = 0
-  /** The recent maximum of unsettled writes. */
+  /** The recent maximum of unsettled writes, without the slow ones. */
   #inFlight = 0
+  /** The number of slow writes, such as those of a distant or stuck region. Their clients are not about to send more. */
+  #slow = 0
   #isOpen = false
   #timer: Timer | undefined
   /** When entries from another store last arrived. */
@@ -63,7 +67,8 @@ export class GroupCommit<Peer extends Member> {
   /** Call it for each write that was added to the peer's queue. */
   add(peer: Peer, bytes: number): void {
     const ports = this.#ports
-    this.#inFlight = Math.max(ports.ledger.count, this.#inFlight * groupLimits.decay)
+    this.#slow = Math.max(0, Math.min(this.#slow, ports.ledger.count - this.#writes - 1))
+    this.#inFlight = Math.max(ports.ledger.count - this.#slow, this.#inFlight * groupLimits.decay)
     if (!peer.awaitsGroup) {
       // Earlier writes of the queue have had their wait.
       if (!this.#isOpen || peer.queue.length > 1) return ports.resume(peer)
@@ -87,7 +92,9 @@ export class GroupCommit<Peer extends Member> {
   }
 
   readonly #onTimeout = (): void => {
-    this.#inFlight = this.#ports.ledger.count
+    const { clock, ledger } = this.#ports
+    if (clock.monotonicMs() - this.#sinceMs >= groupLimits.slowMs) this.#slow = ledger.count - this.#writes
+    this.#inFlight = ledger.count - this.#slow
     this.#close()
   }
 

@@ -77,28 +77,38 @@ t.test('no write waits if few are in flight, if it is large, if the setting is 0
   t.same([few.groups, large.groups, off.groups, only.groups], [0, 0, 0, 0])
 })
 
-t.test('the wait for a group that never fills grows from 1 ms to the setting, and no further', async t => {
+/** One client writes 200 times, and each time waits for the group's timer, if any. @returns those waits */
+function waitsBeside(othersAt: (write: number) => number): number[] {
   let nowMs = 0
   let expire = (): void => {}
   const waits: number[] = []
-  const peer = { queue: [1], awaitsGroup: false }
+  const [peer, ledger] = [{ queue: [1], awaitsGroup: false }, { count: 0 }]
   const group = new GroupCommit({
-    clock: { monotonicMs: () => nowMs, competesForCores: () => true }, config: defaultStoreConfig, ledger: { count: 100 }, resume: () => {},
+    clock: { monotonicMs: () => nowMs, competesForCores: () => true }, config: defaultStoreConfig, ledger, resume: () => {},
     later: (delayMs, run) => {
       waits.push(delayMs)
       expire = () => { nowMs += delayMs; run() }
       return { cancel: () => {} }
     },
   })
-  group.add(peer, 10)
-  while (waits.length < 100) {
+  for (let write = 0; write < 200; write++) {
+    ledger.count = 1 + othersAt(write)
     group.followedAtMs = nowMs
     group.onTurnEnd()
     group.add(peer, 10)
-    if (!peer.awaitsGroup) throw new Error('the write did not wait')
-    expire()
+    if (peer.awaitsGroup) expire()
   }
-  t.same([waits[0], Math.max(...waits), peer.awaitsGroup], [1, defaultStoreConfig.groupCommitMs, false])
+  return waits
+}
+
+t.test('the wait for groups that never fill grows from 1 ms to the setting, and no further', async t => {
+  const waits = waitsBeside(write => 100 * write)
+  t.same([waits[0], Math.max(...waits)], [1, defaultStoreConfig.groupCommitMs])
+})
+
+t.test('writes that are stuck in another region are not waited for once they count as slow', async t => {
+  const waits = waitsBeside(() => 100)
+  t.same(waits.filter(ms => ms >= groupLimits.slowMs), [waits.at(-1)])
 })
 
 t.test('when the clients leave, only one more write waits', async t => {
