@@ -19,6 +19,8 @@ constexpr size_t kPieceBytes = size_t{64} << 10;
 constexpr size_t kBufferBytesMin = size_t{16} << 10;
 /** Reads, and writes, for one connection in a row. */
 constexpr int kPiecesMax = 16;
+/** See Http2Session::OnPing. */
+constexpr uint64_t kProbePauseMsMax = 100;
 
 bool IsTemporary(int error) { return error == EAGAIN || error == EINTR; }
 
@@ -39,12 +41,14 @@ Http2Loop::Http2Loop(napi_env env, napi_value onEvents) : env_(env) {
   uv_prepare_init(loop_, &prepare_);
   uv_check_init(loop_, &check_);
   uv_idle_init(loop_, &idle_);
-  prepare_.data = check_.data = idle_.data = this;
+  uv_timer_init(loop_, &probeTimer_);
+  prepare_.data = check_.data = idle_.data = probeTimer_.data = this;
   uv_prepare_start(&prepare_, [](uv_prepare_t* handle) { static_cast<Http2Loop*>(handle->data)->BeforePoll(); });
   // libuv runs the check handle that was started last first.
   uv_check_start(&check_, [](uv_check_t* handle) { static_cast<Http2Loop*>(handle->data)->Deliver(); });
   uv_unref(reinterpret_cast<uv_handle_t*>(&prepare_));
   uv_unref(reinterpret_cast<uv_handle_t*>(&check_));
+  uv_unref(reinterpret_cast<uv_handle_t*>(&probeTimer_));
   napi_add_async_cleanup_hook(env, [](napi_async_cleanup_hook_handle, void* self) { static_cast<Http2Loop*>(self)->Teardown(); }, this,
                               &cleanup_);
 }
@@ -97,8 +101,23 @@ void Http2Loop::Read(Http2Connection& connection) {
 
 void Http2Loop::Receive(Http2Connection& connection, const uint8_t* bytes, size_t size) {
   connection.bytesRead += size;
+  const bool pausedProbes = connection.session.pausesProbes();
   connection.session.Receive(bytes, size);
   if (connection.session.HasOutput() || connection.session.IsOver()) FlushLater(connection);
+  if (pausedProbes || !connection.session.pausesProbes()) return;
+  pausingProbes_.push_back(connection.id);
+  if (pausingProbes_.size() > 1) return;
+  uv_timer_start(&probeTimer_, [](uv_timer_t* handle) { static_cast<Http2Loop*>(handle->data)->EndProbePauses(); }, kProbePauseMsMax, 0);
+}
+
+void Http2Loop::EndProbePauses() {
+  for (const int32_t id : pausingProbes_) {
+    Http2Connection* connection = Find(id);
+    if (connection == nullptr) continue;
+    connection->session.EndProbePause();
+    FlushLater(*connection);
+  }
+  pausingProbes_.clear();
 }
 
 void Http2Loop::FlushLater(Http2Connection& connection) {
@@ -212,7 +231,7 @@ void Http2Loop::Teardown() {
   while (!connections_.empty()) Close(*connections_.begin()->second);
   napi_delete_reference(env_, onEvents_);
   if (buffer_ != nullptr) napi_delete_reference(env_, buffer_);
-  for (void* handle : std::array<void*, 3>{&prepare_, &check_, &idle_}) {
+  for (void* handle : std::array<void*, 4>{&prepare_, &check_, &idle_, &probeTimer_}) {
     CloseHandle(handle, [](uv_handle_t* closed) { static_cast<Http2Loop*>(closed->data)->OnHandleClosed(); });
   }
 }

@@ -59,6 +59,7 @@ class Http2Loop {
   static void OnPoll(uv_poll_t* poll, int status, int ready);
   void Read(Http2Connection& connection);
   void Send(Http2Connection& connection);
+  void EndProbePauses();
   void BeforePoll();
   void Deliver();
   napi_value NewBuffer(size_t bytes);
@@ -72,6 +73,7 @@ class Http2Loop {
   uv_check_t check_{};
   /** Keeps the loop from sleeping while events are waiting. */
   uv_idle_t idle_{};
+  uv_timer_t probeTimer_{};
   napi_ref onEvents_ = nullptr;
   napi_async_cleanup_hook_handle cleanup_ = nullptr;
   size_t closingHandles_ = 0;
@@ -87,6 +89,7 @@ class Http2Loop {
   std::unordered_map<int32_t, std::unique_ptr<Http2Connection>> connections_;
   std::vector<std::unique_ptr<Http2Connection>> closed_;
   std::vector<int32_t> flushDue_;
+  std::vector<int32_t> pausingProbes_;
   int32_t lastId_ = 0;
   std::array<uint8_t, size_t{64} << 10> input_{};
 };

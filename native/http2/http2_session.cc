@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <array>
 #include <new>
+#include <utility>
 #include <vector>
 
 // Weak, because a libnghttp2 without the limit lacks the function, and distributions added both without a new version number.
@@ -17,6 +18,10 @@ constexpr size_t kFieldBytesMax = size_t{64} << 10;
 constexpr size_t kQueuedFramesMax = 16384;
 /** Cancellations on one connection, in a burst and per second. A client whose calls time out cancels them as fast as it sends them. */
 constexpr uint64_t kResetsMax = 1000000;
+/** The payload of the PING with which gRPC for Go measures the bandwidth-delay product. */
+constexpr std::array<uint8_t, 8> kProbe{2, 4, 16, 16, 9, 14, 7, 7};
+/** A client that receives less between two probes has no use for a larger window. */
+constexpr size_t kProbedBytesMin = size_t{4} << 10;
 
 std::vector<nghttp2_nv> PairsOf(std::string_view fields) {
   const auto next = [&fields] {
@@ -50,6 +55,7 @@ Http2Session::Http2Session(int32_t id, std::string& events, uint32_t windowBytes
   if (nghttp2_session_callbacks_new(&callbacks) == 0 && nghttp2_option_new(&option) == 0) {
     SetCallbacks(callbacks);
     nghttp2_option_set_no_auto_window_update(option, 1);
+    nghttp2_option_set_no_auto_ping_ack(option, 1);
     nghttp2_option_set_no_closed_streams(option, 1);
     if (nghttp2_option_set_stream_reset_rate_limit != nullptr) nghttp2_option_set_stream_reset_rate_limit(option, kResetsMax, kResetsMax);
     if (nghttp2_session_server_new2(&session_, callbacks, this, option) != 0) session_ = nullptr;
@@ -106,7 +112,25 @@ int Http2Session::OnFrame(const nghttp2_frame& frame) {
     Emit(Http2Event::request, stream, fields_);
   }
   if ((type == NGHTTP2_HEADERS || type == NGHTTP2_DATA) && (flags & NGHTTP2_FLAG_END_STREAM) != 0) Emit(Http2Event::halfClosed, stream);
+  if (type == NGHTTP2_PING && (flags & NGHTTP2_FLAG_ACK) == 0) OnPing(frame.ping.opaque_data);
   return 0;
+}
+
+/**
+ * A Go client follows each response with a probe, unless its last one is still unacknowledged. That doubles the round trips of a stream
+ * of small calls, such as PD's timestamps. So after a probe that measured next to nothing, the next one waits for `EndProbePause`.
+ */
+void Http2Session::OnPing(const uint8_t* payload) {
+  if (!std::equal(kProbe.begin(), kProbe.end(), payload)) return AcknowledgePing(payload);
+  const bool isSmall = std::exchange(sentSinceProbe_, 0) < kProbedBytesMin;
+  if (isSmall && pausesProbes_ && !owesProbe_) owesProbe_ = true;
+  else AcknowledgePing(payload);
+  pausesProbes_ = pausesProbes_ || isSmall;
+}
+
+void Http2Session::EndProbePause() {
+  pausesProbes_ = false;
+  if (std::exchange(owesProbe_, false)) AcknowledgePing(kProbe.data());
 }
 
 void Http2Session::Receive(const uint8_t* bytes, size_t size) {
@@ -121,6 +145,7 @@ void Http2Session::Serialize(std::string& out, size_t bytesMax) {
     hasFailed_ = hasFailed_ || size < 0;
     if (size <= 0) return;
     out.append(TextOf(bytes, static_cast<size_t>(size)));
+    sentSinceProbe_ += static_cast<size_t>(size);
   }
 }
 

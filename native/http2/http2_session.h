@@ -39,6 +39,9 @@ class Http2Session {
   /** Lets the client send that much more on the stream. */
   void Consume(int32_t stream, size_t bytes) { Check(nghttp2_session_consume_stream(session_, stream, bytes)); }
   void Ping() { Check(nghttp2_submit_ping(session_, NGHTTP2_FLAG_NONE, nullptr)); }
+  /** Whether `EndProbePause` is due. */
+  bool pausesProbes() const { return pausesProbes_; }
+  void EndProbePause();
   void GoAway() { Check(nghttp2_session_terminate_session(session_, NGHTTP2_NO_ERROR)); }
 
  private:
@@ -60,6 +63,8 @@ class Http2Session {
   void SetCallbacks(nghttp2_session_callbacks* callbacks);
   int OnField(std::string_view name, std::string_view value);
   int OnFrame(const nghttp2_frame& frame);
+  void OnPing(const uint8_t* payload);
+  void AcknowledgePing(const uint8_t* payload) { Check(nghttp2_submit_ping(session_, NGHTTP2_FLAG_ACK, payload)); }
   ssize_t Fill(int32_t id, uint8_t* to, size_t size, uint32_t& flags);
 
   const int32_t id_;
@@ -68,6 +73,9 @@ class Http2Session {
   std::unordered_map<int32_t, Stream> streams_;
   /** Of the header block that is arriving. A connection has one at a time. */
   std::string fields_;
+  size_t sentSinceProbe_ = 0;
+  bool pausesProbes_ = false;
+  bool owesProbe_ = false;
   bool hasFailed_ = false;
 };
 

@@ -150,6 +150,30 @@ t.test('a silent connection is pinged, and closed only if it does not respond', 
   t.match(await client.call(getPath, framed(get(key))), { code: Status.OK })
 })
 
+t.test('a Go client\'s bandwidth probes are paced while it receives little, and every ping is acknowledged', async t => {
+  const { client } = await start(t)
+  const probe = Buffer.of(2, 4, 16, 16, 9, 14, 7, 7)
+  const ping = (payload: Buffer): Promise<Buffer> => new Promise((resolve, reject) => {
+    client.session.ping(payload, (error, _, echo) => { if (error === null) resolve(echo); else reject(error) })
+  })
+  await client.call(getPath, framed(get(key)))
+  /** Sends a probe and then another ping, ten times. @returns how often the probe was overtaken */
+  const overtaken = async (value: Buffer): Promise<number> => {
+    let count = 0
+    for (let round = 0; round < 10; round++) {
+      await client.call(getPath, framed(get(value)))
+      // Node matches acknowledgements to pings by their order, so the first callback gets the first one.
+      const [first, second] = await Promise.all([ping(probe), ping(Buffer.from('ordinary'))])
+      t.same([first, second].sort(Buffer.compare), [probe, Buffer.from('ordinary')])
+      if (second.equals(probe)) count++
+    }
+    return count
+  }
+  t.equal(await overtaken(Buffer.alloc(4 << 10)), 0, 'the window of a client that receives much grows at once')
+  t.ok(await overtaken(key) > 0)
+  t.same(await Promise.all([probe, probe, probe, probe].map(ping)), [probe, probe, probe, probe], 'several at a time')
+})
+
 t.test('calls are forwarded to registered stores only', async t => {
   const [target, outsider] = [await start(t), await start(t)]
   const { client, seen } = await start(t, { forwardTo: () => Promise.resolve([target.address]) })
