@@ -86,8 +86,9 @@ export class GroupCommit<Peer extends Member> {
   /** A group opens only between turns, so the writes that arrive together with its last one are proposed too. */
   onTurnEnd(): void {
     const { clock, config } = this.#ports
-    this.#isOpen = this.#wanted > 1 && config.groupCommitMs > 0 && clock.competesForCores?.() === true
-      && clock.monotonicMs() - this.followedAtMs < groupLimits.othersMs
+    // Ask about the cores last, so that a pause in the load does not count as a time without competition.
+    this.#isOpen = this.#wanted > 1 && config.groupCommitMs > 0 && clock.monotonicMs() - this.followedAtMs < groupLimits.othersMs
+      && clock.competesForCores?.() === true
     if (!this.#isOpen && this.#waiting.length > 0) this.#close()
   }
 

@@ -111,6 +111,16 @@ t.test('writes that are stuck in another region are not waited for once they cou
   t.same(waits.filter(ms => ms >= groupLimits.slowMs), [waits.at(-1)])
 })
 
+t.test('an idle store does not check its cores, so the verdict on one burst holds for the next', async t => {
+  let [nowMs, checks] = [0, 0]
+  const clock = { monotonicMs: () => nowMs, competesForCores: () => ++checks > 0 }
+  const group = new GroupCommit({ clock, config: defaultStoreConfig, ledger: { count: 30 }, resume: () => {}, later: () => ({ cancel: () => {} }) })
+  group.add({ queue: [1], awaitsGroup: false }, 10)
+  group.followedAtMs = nowMs
+  for (; nowMs < 5_000; nowMs += groupLimits.othersMs) group.onTurnEnd()
+  t.equal(checks, 1)
+})
+
 t.test('when the clients leave, only one more write waits', async t => {
   const stores = new Loaded()
   stores.waiting()
