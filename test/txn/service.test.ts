@@ -87,3 +87,21 @@ test('of two transactions that wait for each other, one gets a deadlock error an
   t.same((await asked[isFirst ? 1 : 0]).errors, [])
   await ask('KvPessimisticRollback', { keys: [], startTs: other, forUpdateTs: other })
 })
+
+test('a deadlock through a lock that has just changed hands is found at once', async t => {
+  const [holder, heir, other] = [await pd.tso(1), await pd.tso(1), await pd.tso(1)]
+  const release = (startTs: Ts): Promise<unknown> => ask('KvPessimisticRollback', { keys: [], startTs, forUpdateTs: startTs })
+  await lock(holder, 'hot', 0)
+  await lock(other, 'cold', 0)
+  const [inherited, waiting] = [lock(heir, 'hot', 10_000), lock(other, 'hot', 10_000)]
+  await cluster.pause(50)
+  await release(holder)
+  t.same((await inherited).errors, [])
+  const [startMs, closing] = [cluster.nowMs, lock(heir, 'cold', 10_000)]
+  const { errors: [error] } = await Promise.race([waiting, closing])
+  t.match(error, { kind: 'Deadlock', startTs: other, waitChain: [{ txn: heir, waitForTxn: other, key: key('cold') }] })
+  t.ok(cluster.nowMs - startMs < 100, `after ${cluster.nowMs - startMs} simulated ms`)
+  await release(other)
+  t.same((await closing).errors, [])
+  await release(heir)
+})

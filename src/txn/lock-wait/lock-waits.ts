@@ -23,6 +23,11 @@ interface Place {
 
 /** A waiter retries after this time, in case a lock was released without a notification. */
 const lookAgainMs = 1_000
+/**
+ * After a release, the deadlock detector still has the remaining waiters down as waiting for the old holder. They retry once the lock has
+ * stayed with a new one for this long. The part for each waiter bounds the rate of retries on a crowded key.
+ */
+const settledMs = { base: 20, perWaiter: 0.5 } as const
 /** A new request for the same lock within this time continues the previous wait, because clients wait about a second per request. */
 const sameWaitMs = 2_000
 const endedMax = 65_536
@@ -38,6 +43,8 @@ export class LockWaits {
   readonly #inRegions = new Map<RegionId, Map<Waiter, Place>>()
   /** Recently ended waits, oldest first. */
   readonly #ended = new Map<string, { readonly sinceMs: number; readonly atMs: number }>()
+  /** By key: the timer after its last release, while it has waiters. */
+  readonly #settling = new Map<string, Timer>()
   #count = 0
 
   /** Called when a request has begun to wait. */
@@ -82,8 +89,17 @@ export class LockWaits {
   /** Wakes the key's first waiter, because the lock was released or the previously woken waiter did not take it. */
   next(key: Uint8Array): void {
     if (this.#count === 0) return
-    const first = this.#queues.get(textKey(key))?.[0]
-    if (first !== undefined) this.#resume(first, 'released')
+    const name = textKey(key)
+    const queue = this.#queues.get(name)
+    if (queue === undefined) return
+    if (queue.length > 1) {
+      this.#settling.get(name)?.cancel()
+      this.#settling.set(name, this.#env.setTimer(settledMs.base + settledMs.perWaiter * (queue.length - 1), () => {
+        this.#settling.delete(name)
+        for (const waiter of [...queue]) this.#resume(waiter, 'released')
+      }))
+    }
+    this.#resume(queue[0]!, 'released')
   }
 
   /** Wakes all waiters of a region that has split or lost its leader. Their retries return the new route. */
@@ -103,7 +119,11 @@ export class LockWaits {
     const key = textKey(waiter.lock.key)
     const queue = this.#queues.get(key)!
     queue.splice(queue.indexOf(waiter), 1)
-    if (queue.length === 0) this.#queues.delete(key)
+    if (queue.length === 0) {
+      this.#queues.delete(key)
+      this.#settling.get(key)?.cancel()
+      this.#settling.delete(key)
+    }
     this.#count--
     return true
   }

@@ -38,6 +38,25 @@ t.test('queues are listed longest first, in grant order, and a wait continues ac
   await env.advance(4_000)
 })
 
+t.test('those who stay in a queue retry once its lock has stopped changing hands, and the later the more they are', async t => {
+  for (const [waiters, delayMs] of [[4, 21], [1_002, 520]] as const) {
+    const env = new FakeEnv()
+    const waits = new LockWaits(env)
+    const lock = { key: utf8('hot'), lockVersion: ts(1n) } as LockInfo
+    let woken = 0
+    for (let at = 0; at < waiters; at++) {
+      waits.add({ regionId: regionId(1), startTs: ts(BigInt(2 + at)), lock, untilMs: env.nowMs + 5_000, resume: () => { woken++ } })
+    }
+    waits.next(lock.key)
+    await env.advance(15)
+    waits.next(lock.key)
+    await env.advance(delayMs - 1)
+    t.equal(woken, 2, 'one for each release')
+    await env.advance(1)
+    t.same([woken, waits.count], [waiters, 0])
+  }
+})
+
 t.test('a request to wait for seven weeks releases its slot within half a minute', t => {
   let nowMs = 0
   const timers: { readonly atMs: number; readonly run: () => void }[] = []
