@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/pingcap/kvproto/pkg/kvrpcpb"
 	tikverr "github.com/tikv/client-go/v2/error"
 	"github.com/tikv/client-go/v2/kv"
 	"github.com/tikv/client-go/v2/txnkv/transaction"
@@ -274,6 +275,11 @@ func deadlock(ctx context.Context, on *cluster) error {
 	results := make(chan error, 2)
 	wait := func(txn *transaction.KVTxn, key string) {
 		_, err := lockKey(ctx, on, txn, 20_000, key)
+		// Without fair locking, a woken waiter is told to repeat its statement, as TiDB then does.
+		var woken *tikverr.ErrWriteConflict
+		if errors.As(err, &woken) && woken.Reason == kvrpcpb.WriteConflict_PessimisticRetry {
+			_, err = lockKey(ctx, on, txn, 20_000, key)
+		}
 		if err != nil {
 			_ = txn.Rollback()
 		}
