@@ -80,6 +80,8 @@ export class RegionLoad {
     const last = extend(this.#total, { atMs, version })
     this.#marks = [...this.#marks.filter(mark => mark.version === version).slice(-flowSeconds), last]
     const first = this.#marks[0]!
+    // Right after a split the old rates stand for all parts, so that the store's total stays right.
+    if (first === last) return
     const rate = (of: keyof Flow): number => Math.round((last[of] - first[of]) * 1_000 / Math.max(1, atMs - first.atMs))
     this.flow = { reads: rate('reads'), writes: rate('writes'), writtenBytes: rate('writtenBytes') }
   }

@@ -45,6 +45,17 @@ t.test('only a load that lasts counts, and all of a second is sampled alike', t 
   t.end()
 })
 
+t.test('a region that has just split reports its old rate, and a second later that of its own keys', t => {
+  const [load, random] = [new RegionLoad(), new SimRandom(1)]
+  const reads = [[100, 1], [100, 1], [80, 2], [50, 2]].map(([requests, version], second) => {
+    for (let at = 0; at < requests!; at++) load.count(engineKey(at), random)
+    load.average(1_000 * second, version!)
+    return load.flow.reads
+  })
+  t.same(reads, [0, 100, 100, 50])
+  t.end()
+})
+
 t.test('a busy region is cut, and its parts where they are busy still', t => {
   const cluster = new StoreCluster(3, 1, { splitRequestsMin: 200, splitDetectSeconds: 2 })
   cluster.bootstrap(3)
