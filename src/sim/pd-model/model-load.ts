@@ -23,6 +23,8 @@ const writeCost = { leader: 3, follower: 0.8 }
 const queueMs = { half: 0.1, max: 20 }
 /** The most requests that are sampled per region at a time, which bounds the model's own CPU cost. */
 const samplesMax = 2_000
+/** A store reports the mean rates of this many seconds. */
+const reportedSeconds = 5
 
 /** Gives a model's stores limited CPU, and derives the load of its regions from clients. Stores split by load with the real code. */
 export class ModelLoad {
@@ -36,6 +38,7 @@ export class ModelLoad {
   reportsQueues = true
   readonly #model: PdModel
   readonly #watches = new Map<ModelStore, { readonly watch: BusyWatch; busyMs: number }>()
+  #recentRates: readonly (readonly number[])[] = []
   readonly #dividers = new Map<ModelRegion, LoadDivider>()
 
   constructor(model: PdModel) {
@@ -94,12 +97,14 @@ export class ModelLoad {
       open = growing.filter(at => leftOf(at) > 1e-6 && stores.every(store => (costs[at]!.get(store) ?? 0) === 0 || usedOf(store) < 0.999))
     }
     this.rates = rates
+    const recent = this.#recentRates = [...this.#recentRates, rates].slice(-reportedSeconds)
+    const means = rates.map((_, at) => recent.reduce((sum, past) => sum + (past[at] ?? 0), 0) / recent.length)
     for (const region of regions) {
       region.reads = region.writes = 0
       for (const [at, { writeShare }] of this.clients.entries()) {
         const [from, to] = spans[at]!.get(region)!
-        region.reads += rates[at]! * (to - from) * (1 - writeShare)
-        region.writes += rates[at]! * (to - from) * writeShare
+        region.reads += means[at]! * (to - from) * (1 - writeShare)
+        region.writes += means[at]! * (to - from) * writeShare
       }
     }
     return new Map(stores.map(store => [store, usedOf(store)]))

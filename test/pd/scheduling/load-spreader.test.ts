@@ -126,6 +126,40 @@ t.test('among stores that are all busy, the one whose reads queue is relieved', 
   t.same(changesIn(model, watchedMs), [0, 0])
 })
 
+/** Every 3 s the speed of all stores changes, by up to this share. One of them is a little slower than the others, and has the queue. */
+function fluctuate({ model, load }: ReturnType<typeof cluster>, swing: number): void {
+  let [speed, slowest] = [1, model.first[0]]
+  const change = (): void => {
+    speed = 1 - model.random.between(0, swing)
+    slowest = model.first[model.random.below(model.first.length)]!
+    model.time.after(3_000, change)
+  }
+  change()
+  // Stores that become busy together report together, until their timers drift apart.
+  model.time.after(25_000, () => { for (const store of model.stores) store.heartbeatAtMs = model.time.now + model.random.below(5_000) })
+  load.busyExponent = 0.05
+  load.capacityOf = store => 3_000 * speed * (store === slowest ? 0.9 : 1)
+}
+
+for (const swing of [0.4, 0.8]) {
+  t.test(`an even load stays in place while its rate swings by ${swing}, although the stores report at different times`, async t => {
+    const even = cluster('abcabcabcabc', 36)
+    fluctuate(even, swing)
+    even.load.clients = [reads]
+    t.same(changesIn(even.model, 2 * watchedMs), [0, 0])
+  })
+
+  t.test(`one region is spread while its rate swings by ${swing}, and then nothing moves`, async t => {
+    const { model, load } = cluster('abcabc')
+    fluctuate({ model, load }, swing)
+    load.clients = [reads]
+    model.run(minute)
+    const requests = model.stores.map(store => store.requests)
+    t.ok(Math.max(...requests) < 1.15 * Math.min(...requests), requests.join())
+    t.same(changesIn(model, watchedMs), [0, 0])
+  })
+}
+
 t.test('written regions are not split for a queue alone', async t => {
   t.same(changesIn(unevenlyBusy(writes).model, watchedMs), [0, 0])
 })
@@ -155,6 +189,15 @@ t.test('a small difference in size waits while stores are busy, and a large one 
     const counts = model.first.map(({ storeId }) => model.regions.filter(one => one.peers.some(peer => peer.storeId === storeId)).length)
     t.ok(rangeOf(counts) <= 5, `even once the load has ended: ${counts.join(', ')}`)
   }
+})
+
+t.test('the stores that a read load has been spread to get no small followers while they are busy', async t => {
+  const { model, load } = cluster('abcabcabcabc')
+  load.clients = [reads]
+  model.until('the load is spread', () => model.stores.every(store => store.requests > 0), minute)
+  for (const region of model.regions) model.groups.split(region)
+  model.run(10_000)
+  t.same(changesIn(model, watchedMs), [0, 0])
 })
 
 t.test('nothing happens for a short burst, for a store that is not busy, or while the scheduler is paused', async t => {

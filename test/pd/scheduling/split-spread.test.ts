@@ -91,3 +91,14 @@ t.test('the parts go to no store that is evicted, dead or weighted down, and sta
   splitBySize(model, model.regions[0]!)
   t.same(model.movesIn(deliveryMs).map(move => move.to), [model.first[2].storeId], 'dead')
 })
+
+t.test('a part goes to a store with less load only if that makes the loads more even', async t => {
+  for (const [reads, moves] of [[[7_000, 7_000, 7_000], 0], [[7_000, 6_500, 6_000], 0], [[7_000, 7_000, 1_000], 1]] as const) {
+    const model = withLeaders(1, 1, 1)
+    for (const [at, region] of model.regions.entries()) model.groups.change(region, { reads: reads[at]! })
+    model.run(11_000)
+    const right = model.regions[0]!
+    for (const part of [splitBySize(model, right), right]) model.groups.change(part, { reads: reads[0] / 2 })
+    t.equal(model.movesIn(deliveryMs).length, moves, reads.join())
+  }
+})

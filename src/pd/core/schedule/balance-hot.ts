@@ -62,12 +62,15 @@ function busyGuard(round: Round, region: RegionRecord, to: StoreSums, from: Stor
   return isBusy ? `store ${from.storeId} is busy, so its regions are placed by their load` : undefined
 }
 
-/** A filter for other schedulers, which rejects moves that balance-hot-region would undo. */
-export function heatGuard(round: Round, load: Load): NonNullable<Measure['refusal']> {
+/**
+ * A filter for other schedulers, which rejects moves that balance-hot-region would undo.
+ * @param addedMin  the least load that a region is taken to have
+ */
+export function heatGuard(round: Round, load: Load, addedMin = 0): NonNullable<Measure['refusal']> {
   if (!round.cluster.settings().isOn('balance-hot-region')) return () => undefined
   const mean = meanOf(storesOf(round, load), store => store[load])
   return (region, to, from) => {
-    const added = loadOf(round, region, load)
+    const added = Math.max(addedMin, loadOf(round, region, load))
     const isHarmless = to[load] + added <= Math.max(guardedRatio * mean, loadMin[load]) || added <= 0.75 * notableLoad(to, load, mean)
     return isHarmless ? busyGuard(round, region, to, from) : `the move would make store ${to.storeId} hot`
   }

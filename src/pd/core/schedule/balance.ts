@@ -1,4 +1,5 @@
 /** The balance-leader and balance-region schedulers, which even out leader counts and data size across stores. */
+import type { RegionId } from '../../../common/ids.js'
 import type { RegionRecord } from '../region-record.js'
 import { weightOf } from '../store-regions.js'
 import { heatGuard, isLoaded } from './balance-hot.js'
@@ -75,15 +76,17 @@ const leaderMeasure = (round: Round, tolerance = toleranceOf(round)): Measure =>
   text: store => `${store.leaders} leaders${weightText(weightsOf(round, store).leader)}`,
 })
 
-function spreadPolicy(round: Round): SpreadPolicy {
-  const { cluster: { labels, cooldowns, config }, nowMs } = round
-  const heatRefusal = heatGuard(round, 'requests')
+function spreadPolicy(round: Round, parts: readonly RegionId[]): SpreadPolicy {
+  const { cluster: { labels, cooldowns, config, heat, tree }, nowMs } = round
+  // Until the store reports again, the whole load is listed under the id of one part.
+  const partLoad = parts.flatMap(id => tree.byId(id) ?? []).reduce((sum, part) => sum + heat.requestsOf(part), 0) / parts.length
+  const heatRefusal = heatGuard(round, 'requests', partLoad)
   return {
     score: (store, added) => leaderScore(round, store, added),
     regionRefusal: region => labels.scheduleRefusal(region) ?? rangeRefusal(round, region)
       ?? cooldowns.refusal(region.regionId, 'failure', nowMs),
     refusal: (region, from, to) => leaderScore(round, to, 1) - leaderScore(round, from) > config.tolerantRegions
-      ? `store ${to.storeId} has too many leaders` : to.requests > from.requests ? heatRefusal(region, to, from) : undefined,
+      ? `store ${to.storeId} has too many leaders` : to.requests + partLoad > from.requests ? heatRefusal(region, to, from) : undefined,
   }
 }
 
@@ -91,7 +94,7 @@ export function balanceLeader(): Scheduler {
   const leveller = new Leveller(transferLeader, leaderMeasure)
   return {
     run(round, decisions) {
-      round.cluster.splits.drain(round.nowMs, parts => spreadParts(round, decisions, spreadPolicy(round), parts))
+      round.cluster.splits.drain(round.nowMs, parts => spreadParts(round, decisions, spreadPolicy(round, parts), parts))
       return leveller.run(round, decisions)
     },
     explain: (round, region) => leveller.explain(round, region),
@@ -122,8 +125,7 @@ export const balanceRegion = (): Scheduler => new Leveller(moveReplica, (round):
   const tolerance = toleranceOf(round)
   const isAnyBusy = stores.some(({ storeId }) => round.cluster.heat.busy.percentOf(storeId) >= stillBusyPercent)
   const busyRefusal = (to: StoreSums, from: StoreSums): string | undefined =>
-    isAnyBusy && score(from, 0) - score(to, 0) < busyGapBytesMin && !round.cluster.isPreparing(to.storeId)
-      ? 'the difference is small, so it waits until no store is busy' : undefined
+    isAnyBusy && score(from, 0) - score(to, 0) < busyGapBytesMin ? 'the difference is small, so it waits until no store is busy' : undefined
   return {
     name: 'replicas', stores, score, weight: weightOf,
     isUneven: (from, to, isLevelling) =>

@@ -17,11 +17,15 @@ const waitMsMax = 12_000
 const jump = { factor: 1.5, percentMin: 50, afterMs: 15_000 }
 /** A region with this share of a store's requests invalidates the store's reports when it moves or splits. */
 const notableShare = 0.03
+/** The rate of a nearly idle store swings by chance, so a change is taken as a share of at least this many requests per second. */
+const swingRequestsMin = 20
 
 export interface Report {
   readonly atMs: number
   readonly percent: number
   readonly load: StoreLoad
+  /** How much the store's requests differ from those of an earlier report, as a share of the higher rate. */
+  readonly swing: number
 }
 
 interface Kept extends Report {
@@ -32,12 +36,19 @@ interface Kept extends Report {
 
 interface Known {
   latest: Report
+  /** The last two reports that are at least `settleMs` apart, whether or not they belong to the measurement. */
+  anchors: readonly [Report, Report]
   busySinceMs: number
   ignoredUntilMs: number
   reports: Kept[]
 }
 
-const requestsOf = ({ load }: Report): number => load.reads + load.writes
+const requestsOf = ({ load }: Pick<Report, 'load'>): number => load.reads + load.writes
+
+function swingOf(before: StoreLoad, after: StoreLoad): number {
+  const [from, to] = [requestsOf({ load: before }), requestsOf({ load: after })]
+  return Math.abs(to - from) / Math.max(swingRequestsMin, from, to)
+}
 
 /** Tracks how busy each store's event loop is. While any is busy, it collects comparable reports from all of them. */
 export class BusyStores {
@@ -53,10 +64,16 @@ export class BusyStores {
 
   heard(store: StoreId, load: StoreLoad, nowMs: number): void {
     if (load.busyPercent === undefined) return this.forget(store)
-    const report = { atMs: nowMs, percent: Math.min(100, load.busyPercent), load: { ...load, busiest: load.busiest.slice(0, busiestMax) } }
-    const known = this.#stores.get(store) ?? { latest: report, busySinceMs: Infinity, ignoredUntilMs: -Infinity, reports: [] }
+    const earlier = this.#stores.get(store)?.anchors.findLast(anchor => nowMs - anchor.atMs >= settleMs)
+    const report: Report = {
+      atMs: nowMs, percent: Math.min(100, load.busyPercent), load: { ...load, busiest: load.busiest.slice(0, busiestMax) },
+      swing: earlier === undefined ? 0 : swingOf(earlier.load, load),
+    }
+    const known = this.#stores.get(store)
+      ?? { latest: report, anchors: [report, report], busySinceMs: Infinity, ignoredUntilMs: -Infinity, reports: [] }
     this.#stores.set(store, known)
     known.latest = report
+    if (earlier === known.anchors[1]) known.anchors = [earlier, report]
     if (report.percent < stillBusyPercent) known.busySinceMs = Infinity
     if (report.percent >= busyPercentMin) {
       known.busySinceMs = Math.min(known.busySinceMs, nowMs)

@@ -18,8 +18,11 @@ const workMin = 20
  * to reads: the splits that would even out writes shrink their Raft batches, which costs more than the balance gains.
  */
 const queues = { longMs: 1, discount: 0.2, writeShareMax: 0.1 }
-/** Two stores count as equally loaded within `base`, plus allowances for load drift and sampling error in the averaged reports. */
-const tolerance = { base: 0.04, drift: 0.12, deviations: 2 }
+/**
+ * Two stores count as equally loaded within `base`, plus allowances for load drift and sampling error in the averaged reports. Stores
+ * report at different times, so a cluster whose rate changes looks uneven. The drift is therefore at least `swings` times the mean swing.
+ */
+const tolerance = { base: 0.04, drift: 0.12, swings: 3, deviations: 2 }
 
 export interface RegionCost {
   /** The cost on the leader's store, which moves with the leadership. */
@@ -119,5 +122,6 @@ export function estimateLoad(measured: ReadonlyMap<StoreId, readonly Report[]>, 
   }
   const windows = 1 + (busiest.reports.at(-1)!.atMs - busiest.reports[0]!.atMs) / reportWindowMs
   const chance = tolerance.deviations / Math.sqrt(busiest.work * windows * reportWindowMs / 1_000)
-  return { stores, regions, tolerance: tolerance.base + tolerance.drift / windows + chance }
+  const drift = Math.max(tolerance.drift, tolerance.swings * meanOf([...measured.values()].flat(), report => report.swing))
+  return { stores, regions, tolerance: tolerance.base + drift / windows + chance }
 }
