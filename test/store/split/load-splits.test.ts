@@ -46,7 +46,7 @@ t.test('only a load that lasts counts, and all of a second is sampled alike', t 
 })
 
 t.test('a region that has just split reports its old rate, and a second later that of its own keys', t => {
-  const [load, random] = [new RegionLoad(), new SimRandom(1)]
+  const [load, random] = [new RegionLoad(), new SimRandom(7, 'requests')]
   const reads = [[100, 1], [100, 1], [80, 2], [50, 2]].map(([requests, version], second) => {
     for (let at = 0; at < requests!; at++) load.count(engineKey(at), random)
     load.average(1_000 * second, version!)
