@@ -27,6 +27,8 @@ const coldSecondsMax = 40
 /** PD needs `seconds` to measure the stores and start to improve a placement. It may take several such passes. */
 const rest = { seconds: 25, secondsMax: 180 }
 const firstMovesSecondsMax = 60
+/** A store reports every 5 s on the last 5 s, so PD has figures from without the caps for this long after they are set. */
+const staleReportSeconds = 11
 /** Under their caps the stores run other code, such as that for slow requests, and compile it for about this long. */
 const cappedWarmUpSeconds = 60
 /** Work that takes 80 ms on a whole core, such as a full garbage collection, stalls a capped store for the default election timeout. */
@@ -157,6 +159,7 @@ class ScaleOut {
     const seconds = this.#context.isGiven('warmUp') ? this.#options.warmUp : row.warmUpSeconds
     await this.#sleep(seconds * cluster.stores.length / (3 * storesPerNode.large))
     this.#cap(cluster.storePids)
+    if (this.#caps !== undefined) await this.#sleep(staleReportSeconds)
     await this.#schedule(cluster, 'resume')
   }
 
