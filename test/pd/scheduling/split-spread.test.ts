@@ -102,3 +102,17 @@ t.test('a part goes to a store with less load only if that makes the loads more 
     t.equal(model.movesIn(deliveryMs).length, moves, reads.join())
   }
 })
+
+t.test('neither a split nor the leader counts move a tenth of a store\'s load to a store that has as much', async t => {
+  const model = new Model(3)
+  model.steer('pause', 'balance-leader')
+  model.fill(14, at => [0, 1, 2].map(next => model.first[((at < 10 ? 0 : 1 + at % 2) + next) % 3]!), mib)
+  for (const [at, region] of model.regions.entries()) model.groups.change(region, { reads: at < 10 ? 700 : 3_500 })
+  model.run(11_000)
+  model.steer('resume', 'balance-leader')
+  const right = model.regions[0]!
+  for (const part of [splitBySize(model, right), right]) model.groups.change(part, { reads: 350 })
+  model.run(3 * minute)
+  const requests = model.stores.map(store => store.requests)
+  t.ok(Math.max(...requests) <= 7_350, requests.join())
+})

@@ -19,7 +19,7 @@ type Load = 'requests' | 'writtenBytes'
 const loadMin: Readonly<Record<Load, number>> = { requests: 500, writtenBytes: 1 << 20 }
 /**
  * Thresholds as multiples of the mean load. A store is hot above `hotRatio` and is relieved down to `relievedRatio`. Other schedulers may
- * fill it up to `guardedRatio`.
+ * fill it up to `relievedRatio`, or to `guardedRatio` if the store that they take the load from has even more.
  */
 const hotRatio = 1.2
 const relievedRatio = 1.05
@@ -71,7 +71,8 @@ export function heatGuard(round: Round, load: Load, addedMin = 0): NonNullable<M
   const mean = meanOf(storesOf(round, load), store => store[load])
   return (region, to, from) => {
     const added = Math.max(addedMin, loadOf(round, region, load))
-    const isHarmless = to[load] + added <= Math.max(guardedRatio * mean, loadMin[load]) || added <= 0.75 * notableLoad(to, load, mean)
+    const bound = Math.max(loadMin[load], relievedRatio * mean, Math.min(guardedRatio * mean, from[load]))
+    const isHarmless = to[load] + added <= bound || added <= 0.75 * notableLoad(to, load, mean)
     return isHarmless ? busyGuard(round, region, to, from) : `the move would make store ${to.storeId} hot`
   }
 }
