@@ -17,8 +17,6 @@ export interface ModelClients {
   readonly rateMax?: number
 }
 
-/** The cost of a write in units of reads. It differs from PD's estimate on purpose, as real costs do. */
-const writeCost = { leader: 3, follower: 0.8 }
 /** The wait of a request at a store that is half used, and at one that limits its clients. */
 const queueMs = { half: 0.1, max: 20 }
 /** The most requests that are sampled per region at a time, which bounds the model's own CPU cost. */
@@ -35,6 +33,8 @@ export class ModelLoad {
   capacityOf: (store: ModelStore) => number = () => 3_000
   /** A store at a share of its maximum load is busy for `share ** busyExponent` of the time, because its batches are smaller. */
   busyExponent = 0.6
+  /** The cost of a write in units of reads. It differs from PD's estimate on purpose, as real costs do. */
+  writeCost = { leader: 3, follower: 0.8 }
   reportsQueues = true
   readonly #model: PdModel
   readonly #watches = new Map<ModelStore, { readonly watch: BusyWatch; busyMs: number }>()
@@ -71,7 +71,7 @@ export class ModelLoad {
 
   /** Raises the rates of all clients together, until each meets its limit or a saturated store. @returns each store's used share */
   #serve(spans: readonly ReadonlyMap<ModelRegion, readonly [number, number]>[]): ReadonlyMap<ModelStore, number> {
-    const { regions, groups } = this.#model
+    const [{ regions, groups }, { writeCost }] = [this.#model, this]
     const costs = this.clients.map(({ writeShare, cost = 1 }, at) => {
       const each = new Map<ModelStore, number>()
       for (const [region, [from, to]] of spans[at]!) {

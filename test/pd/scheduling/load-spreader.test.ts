@@ -45,6 +45,16 @@ for (const [name, clients] of Object.entries({ reads, writes })) {
   }
 }
 
+t.test('the followers of a hot region get no more of its parts because following is cheaper than PD assumes', async t => {
+  const { model, load } = cluster('abcabcabcabc')
+  load.writeCost = { leader: 3, follower: 0.4 }
+  load.busyExponent = 1
+  load.clients = [writes]
+  model.until('the load is spread', () => model.stores.every(store => store.requests > 0), minute)
+  const requests = model.stores.map(store => Math.round(store.requests))
+  t.ok(Math.max(...requests) < 1.3 * Math.min(...requests), requests.join())
+})
+
 t.test('a move that a brief stall cancels is tried again', async t => {
   const { model, load } = cluster('abcabc')
   model.groups.snapshotBytesPerSecond = mib

@@ -113,12 +113,14 @@ export function estimateLoad(measured: ReadonlyMap<StoreId, readonly Report[]>, 
   }))
   const regions = new Map<RegionId, RegionCost>()
   for (const [id, { leader, replica }] of work.regions) {
-    const region = tree.byId(id)!
-    const home = stores.get(region.leaderStore!)!
-    const cost = { leader: leader * home.unit, replica: replica * Math.min(unit, home.unit) }
+    const home = stores.get(tree.byId(id)!.leaderStore!)!
+    const holders = tree.byId(id)!.peers().flatMap(peer => stores.get(peer.storeId) ?? [])
+    // A replica costs no more than the least busy of its stores explains, or that store would seem to have room once it is rid of it.
+    const replicaUnit = Math.min(unit, ...holders.map(store => store.unit))
+    const cost = { leader: leader * home.unit + replica * (Math.min(unit, home.unit) - replicaUnit), replica: replica * replicaUnit }
     regions.set(id, cost)
     home.fixed -= cost.leader
-    for (const store of region.peers().flatMap(peer => stores.get(peer.storeId) ?? [])) store.fixed -= cost.replica
+    for (const store of holders) store.fixed -= cost.replica
   }
   const windows = 1 + (busiest.reports.at(-1)!.atMs - busiest.reports[0]!.atMs) / reportWindowMs
   const chance = tolerance.deviations / Math.sqrt(busiest.work * windows * reportWindowMs / 1_000)
