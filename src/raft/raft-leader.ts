@@ -128,6 +128,8 @@ function onHeartbeatResponse(raft: Raft, answer: Message, from: Progress): void 
   from.flowPaused = false
   // This append also detects lost appends, and returns a probed follower that has caught up to the replicate state.
   if (from.match < raft.log.lastIndex() || from.state === 'probe') sendAppend(raft, from)
+  // Writes wait during a transfer. The target may have missed TimeoutNow, or ignored it until it had applied a configuration change.
+  else if (from.id === raft.leadTransferee) sendTimeoutNow(raft, from)
   if (answer.context.length > 0) answerConfirmedReads(raft, answer)
 }
 

@@ -93,6 +93,28 @@ t.test('to a follower that needs a snapshot first', async t => {
   t.equal(state(network), leads(3))
 })
 
+t.test('a TimeoutNow that was lost is repeated after the next heartbeat', async t => {
+  const network = led()
+  network.ignore(type.TimeoutNow)
+  transfer(network, 3)
+  network.recover()
+  network.heartbeat(1)
+  t.equal(state(network), leads(3))
+})
+
+t.test('a target that had not applied a change of members leads after the next heartbeat', async t => {
+  const network = led()
+  network.node(1).step({ type: type.Propose, from: 1, entries: [entry({ term: 0, index: 0 }, EntryType.ConfChange,
+    encodeConfChange({ type: 'addLearner', nodeId: asNode(4), context: emptyBytes }))] })
+  network.flush(1)
+  transfer(network, 3)
+  network.heartbeat(1)
+  t.equal(state(network), 'lff 3')
+  network.node(3).apply()
+  network.heartbeat(1)
+  t.equal(state(network), leads(3))
+})
+
 t.test('to itself or to a non-member: nothing happens', async t => {
   for (const to of [1, 4]) {
     const network = led()
