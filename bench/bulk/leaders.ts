@@ -21,7 +21,7 @@ export async function spreadLeaders(cluster: NodeCluster, rows: Rows): Promise<n
   const { admin, admin: { connection, keyspace } } = cluster
   const keyAt = (share: number): Uint8Array => engineKeyOf(toTxnKey(keyspace, rows.key(Math.floor(share * rows.count))))
   await connection.pd.changeScheduling({ action: 'pause', scheduler: 'all' })
-  await until('PD\'s operators have ended', async () => await cluster.runningOperators() === 0)
+  await until('PD\'s operators have ended', async () => await cluster.admin.runningOperators() === 0)
   for (let at = 1; at < slices; at++) {
     const index = Math.floor(at * rows.count / slices)
     const key = engineKeyOf(toTxnKey(keyspace, rows.key(index)))

@@ -112,6 +112,6 @@ export async function spreadLoad(cluster: NodeCluster, job: LoadJob, signal: Abo
 export async function awaitRest(cluster: NodeCluster, restSeconds: number, secondsMax: number, signal: AbortSignal): Promise<void> {
   for (let [seconds, rested] = [0, 0]; rested < restSeconds && seconds < secondsMax; seconds++) {
     await sleep(1_000, undefined, { signal })
-    rested = await cluster.runningOperators() > 0 ? 0 : rested + 1
+    rested = await cluster.admin.runningOperators() > 0 ? 0 : rested + 1
   }
 }

@@ -87,11 +87,6 @@ export class NodeCluster {
     return stores
   }
 
-  async runningOperators(): Promise<number> {
-    const operators = await this.admin.connection.pd.getOperators([])
-    return operators.filter(({ status }) => status === 'running' || status === 'waiting').length
-  }
-
   async stop(): Promise<void> {
     this.clients.close()
     await this.#admin?.stop({ isUnused: true })

@@ -29,6 +29,8 @@ const stopMsMax = 5_000
 const splitMsMax = 30_000
 const replicatedMsMax = 60_000
 const spreadMsMax = 600_000
+/** A store gets PD's operators with its heartbeat, every 5 s. */
+const dealsMax = 12
 const ownStores = 3
 
 export interface KarstOptions {
@@ -163,12 +165,28 @@ export class KarstCluster {
     }
   }
 
-  /** The stores lead the regions of these keys in turn. PD would wait half a minute after a split, and tolerates a difference. */
+  /**
+   * The stores lead the regions of these keys in turn, whereas PD tolerates a difference. Transfers that PD has begun meanwhile would undo
+   * that, so it is repeated until they have ended, for at most `dealsMax` seconds.
+   */
   async dealLeaders(keys: readonly string[], mode: 'raw' | 'txn' = 'raw'): Promise<void> {
-    await inParallel(keys.length, 16, async at => {
-      const key = mode === 'raw' ? this.#engineKey(keys[at]!) : engineKeyOf(toTxnKey(this.keyspace, keys[at]!))
-      await this.moveLeader(key, voters => voters[at % voters.length]!)
-    })
+    const engineKeys = keys.map(key => mode === 'raw' ? this.#engineKey(key) : engineKeyOf(toTxnKey(this.keyspace, key)))
+    for (let deals = 0; deals < dealsMax; deals++, await pause(1_000)) {
+      // The first release does not list its operators.
+      let isDealt = await this.runningOperators().catch(() => 0) === 0
+      await inParallel(keys.length, 16, async at => {
+        const turnOf = (voters: readonly StoreId[]): StoreId => voters[at % voters.length]!
+        const { storeId, voters } = await this.#routeOf(engineKeys[at]!, engineKeys[at]!)
+        isDealt &&= storeId === turnOf(voters)
+        await this.moveLeader(engineKeys[at]!, turnOf)
+      })
+      if (isDealt) return
+    }
+  }
+
+  async runningOperators(): Promise<number> {
+    const operators = await this.connection.pd.getOperators([])
+    return operators.filter(({ status }) => status === 'running' || status === 'waiting').length
   }
 
   /** Transfers the leader of an engine key's region to one of its voters, and waits until PD has heard of that. */
