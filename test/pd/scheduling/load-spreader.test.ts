@@ -168,6 +168,19 @@ for (const swing of [0.4, 0.8]) {
     t.ok(Math.max(...requests) < 1.15 * Math.min(...requests), requests.join())
     t.same(changesIn(model, watchedMs), [0, 0])
   })
+
+  t.test(`a node that joins gets its share while the rate swings by ${swing}`, async t => {
+    for (const clients of [reads, writes]) {
+      const { model, load } = cluster('abc', 12)
+      fluctuate({ model, load }, swing)
+      load.clients = [clients]
+      model.run(minute)
+      model.addStore({ zone: 'd' })
+      model.run(2 * minute)
+      const requests = model.stores.map(store => Math.round(store.requests))
+      t.ok(Math.min(...requests) > 0.5 * Math.max(...requests), requests.join())
+    }
+  })
 }
 
 t.test('written regions are not split for a queue alone', async t => {
