@@ -152,7 +152,10 @@ class Store implements StoreApi {
     this.#sweeper = deps.expiring && new ExpirySweeper(shared, deps.expiring, ofSweeper)
     this.#versions = deps.versions && new VersionCollector(shared, deps.versions, () => this.isBusy)
     this.snapshots = {
-      begin: (id, envelope, bytes, done) => { shared.guarded(() => { this.#receiver.begin(id, envelope, bytes, done) }) },
+      begin: (id, envelope, bytes, done) => {
+        shared.guarded(() => { this.#quarantine.patrol() }) // Damaged files can be dropped only until a new replica has their range.
+        shared.guarded(() => { this.#receiver.begin(id, envelope, bytes, done) })
+      },
       chunk: (id, sequence, rows, crc, done) => { shared.guarded(() => { this.#receiver.chunk(id, sequence, rows, crc, done) }) },
       end: (id, chunks, crc, done) => { shared.guarded(() => { this.#receiver.end(id, chunks, crc, done) }) },
       delegate: (request, respond) => { shared.guarded(() => { this.#sender.delegate.poll(request, respond) }) },
