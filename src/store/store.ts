@@ -133,7 +133,7 @@ class Store implements StoreApi {
     })
     const arrivals: SnapshotArrivals = new SnapshotArrivals({
       shared, turn: this.#turn, lifecycle: this.#lifecycle, receiver: this.#receiver, installer: this.#installer, disk: this.#disk,
-      step: (peer, envelope) => { this.#step(peer, envelope) },
+      quarantine: this.#quarantine, step: (peer, envelope) => { this.#step(peer, envelope) },
     })
     this.ingests = new Ingests({
       shared, disk: this.#disk, markDirty: peer => { this.#turn.markDirty(peer) }, takerOf: source => this.#merges.takerOf(source),
@@ -152,10 +152,7 @@ class Store implements StoreApi {
     this.#sweeper = deps.expiring && new ExpirySweeper(shared, deps.expiring, ofSweeper)
     this.#versions = deps.versions && new VersionCollector(shared, deps.versions, () => this.isBusy)
     this.snapshots = {
-      begin: (id, envelope, bytes, done) => {
-        shared.guarded(() => { this.#quarantine.patrol() }) // Damaged files can be dropped only until a new replica has their range.
-        shared.guarded(() => { this.#receiver.begin(id, envelope, bytes, done) })
-      },
+      begin: (id, envelope, bytes, done) => { shared.guarded(() => { this.#receiver.begin(id, envelope, bytes, done) }) },
       chunk: (id, sequence, rows, crc, done) => { shared.guarded(() => { this.#receiver.chunk(id, sequence, rows, crc, done) }) },
       end: (id, chunks, crc, done) => { shared.guarded(() => { this.#receiver.end(id, chunks, crc, done) }) },
       delegate: (request, respond) => { shared.guarded(() => { this.#sender.delegate.poll(request, respond) }) },

@@ -4,6 +4,7 @@ import type { ServerError } from '../../common/errors.js'
 import type { RegionId } from '../../common/ids.js'
 import { afterKey } from '../../common/key-range.js'
 import { votes } from '../../common/region.js'
+import type { Region } from '../../common/region.js'
 import { Cf } from '../../engine/api.js'
 import type { EngineDamage } from '../../engine/api.js'
 import type { Peer } from '../peer/peer.js'
@@ -11,6 +12,8 @@ import type { StoreShared } from '../shared.js'
 
 /** The shortest interval between two log lines about bad records. */
 const badRecordLogMs = 1_000
+/** How long Raft snapshots wait for the removal of a damaged file. After that, the missing replica matters more. */
+const snapshotWaitMsMax = 30_000
 
 export interface QuarantinePorts {
   /** Transfers leadership to an intact voter. With `orAny`, falls back to a damaged one. */
@@ -29,6 +32,8 @@ export class Quarantine {
   #files: readonly EngineDamage[] = []
   /** Files whose failed removal has been logged. */
   readonly #undropped = new WeakSet<EngineDamage>()
+  /** When each file first delayed a Raft snapshot. */
+  readonly #awaitedSinceMs = new WeakMap<EngineDamage, number>()
   readonly #damaged = new Set<Peer>()
   #failedReads = 0
   #badRecords = 0
@@ -82,8 +87,25 @@ export class Quarantine {
     for (const damage of this.#shared.engine.damages()) this.#found(damage)
     this.#forgetHealed()
     for (const peer of this.#damaged) this.treat(peer)
-    if (this.#files.length > 0) this.#files = this.#files.filter(file => !this.#dropped(file))
+    this.#dropUnused()
   }
+
+  /** Delays a Raft snapshot while a damaged file in its range is about to be dropped. The new replica would keep the file for good. */
+  snapshotRefusal(region: Region): ServerError | undefined {
+    this.#dropUnused()
+    const nowMs = this.#shared.env.clock.monotonicMs()
+    for (const file of this.#files) {
+      if (!overlaps(region, file) || !this.#isUnused(file) || this.#undropped.has(file)) continue
+      if (!this.#awaitedSinceMs.has(file)) this.#awaitedSinceMs.set(file, nowMs)
+      if (nowMs - this.#awaitedSinceMs.get(file)! >= snapshotWaitMsMax) continue
+      return { kind: 'ServerIsBusy', reason: `the damaged file ${file.file} has to be removed first`, backoffMs: 500 }
+    }
+    return undefined
+  }
+
+  #dropUnused(): void { if (this.#files.length > 0) this.#files = this.#files.filter(file => !this.#dropped(file)) }
+
+  #isUnused(file: EngineDamage): boolean { return file.cf !== Cf.Raft && this.#inside(file).length === 0 }
 
   /** Forgets the replicas that were destroyed or repaired. */
   #forgetHealed(): void { for (const peer of this.#damaged) if (peer.isRemoved || !peer.isDamaged) this.#damaged.delete(peer) }
@@ -120,7 +142,7 @@ export class Quarantine {
   /** Drops a damaged file once no replica or reader needs its range, so that compactions can resume. @returns whether it did */
   #dropped(file: EngineDamage): boolean {
     const { engine, env, leaving, peers, pins } = this.#shared
-    if (file.cf === Cf.Raft || this.#inside(file).length > 0 || leaving.size > 0) return false
+    if (!this.#isUnused(file) || leaving.size > 0) return false
     // Wait while a Raft snapshot is being installed, because its files are in the engine before its replica has the range.
     if ([...peers.values()].some(peer => peer.isInstalling)) return false
     if (pins.isHeld({ start: file.smallest, end: afterKey(file.largest) })) return false
@@ -137,8 +159,11 @@ export class Quarantine {
     return true
   }
 
-  #inside({ smallest, largest }: EngineDamage): Peer[] {
-    return [...this.#shared.peers.values()].filter(({ region }) => region !== undefined &&
-      compareBytes(region.startKey, largest) <= 0 && (region.endKey.length === 0 || compareBytes(region.endKey, smallest) > 0))
+  #inside(file: EngineDamage): Peer[] {
+    return [...this.#shared.peers.values()].filter(({ region }) => region !== undefined && overlaps(region, file))
   }
+}
+
+function overlaps({ startKey, endKey }: Region, { smallest, largest }: EngineDamage): boolean {
+  return compareBytes(startKey, largest) <= 0 && (endKey.length === 0 || compareBytes(endKey, smallest) > 0)
 }

@@ -3,6 +3,7 @@ import type { RegionId } from '../../common/ids.js'
 import type { Region } from '../../common/region.js'
 import type { RaftEnvelope } from '../../wire/messages.js'
 import type { DiskWatch } from '../health/disk-watch.js'
+import type { Quarantine } from '../health/quarantine.js'
 import type { Lifecycle } from '../membership/lifecycle.js'
 import { hasTaken, mergedInto } from '../merge/merge-records.js'
 import type { MergeFacts } from '../merge/merge-records.js'
@@ -20,6 +21,7 @@ export interface ArrivalPorts {
   readonly receiver: SnapshotReceiver
   readonly installer: SnapshotInstaller
   readonly disk: DiskWatch
+  readonly quarantine: Quarantine
   /** Steps a message on a peer's Raft node. */
   readonly step: (peer: Peer, envelope: RaftEnvelope) => void
 }
@@ -30,13 +32,14 @@ export class SnapshotArrivals {
 
   constructor(ports: ArrivalPorts) { this.#ports = ports }
 
-  /** Checks overlaps, space and compaction before any row is sent. `arrived` checks the range again. Without `first`, checks only space. */
+  /** Checks the range, space and engine before any row is sent. `arrived` checks the range again. Without `first`, checks only space. */
   refusal(bytes: number, first?: RaftEnvelope): ServerError | undefined {
     if (first === undefined) return this.#ports.disk.snapshotRefusal(bytes)
     const { region, merge } = decodeSnapshotData(first.message.snapshot!.data)!
     const { inTheWay } = this.#overlaps(region, merge)
     if (inTheWay !== undefined) return { kind: 'EpochNotMatch', currentRegions: [inTheWay] }
-    return this.#ports.disk.snapshotRefusal(bytes) ?? this.#ports.shared.backlog.snapshotRefusal()
+    const { disk, quarantine, shared } = this.#ports
+    return disk.snapshotRefusal(bytes) ?? quarantine.snapshotRefusal(region) ?? shared.backlog.snapshotRefusal()
   }
 
   #overlaps({ regionId, startKey, endKey }: Region, merge: MergeFacts): { there: readonly Region[]; inTheWay: Region | undefined } {

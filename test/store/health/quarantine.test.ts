@@ -80,6 +80,45 @@ t.test('a region that is split from a damaged replica is reported too', t => {
   t.end()
 })
 
+/** Removes both replicas of store 3, and adds the damaged one again while the other still waits for its engine flush. */
+function replaceWhileLeaving(): { readonly stores: Stores; readonly id: number; readonly flushes: (() => void)[] } {
+  const stores = new Stores(3)
+  stores.mustPut('b', '1')
+  const id = stores.splitOff('m')
+  damageFollower(stores)
+  stores.world.runFor(30_000)
+  const engine = stores.on(3).engine!
+  const flush = engine.flush.bind(engine)
+  const flushes: (() => void)[] = []
+  engine.dropFiles = () => {}
+  engine.flush = done => { flush(() => { flushes.push(done) }) }
+  stores.remove(id, 3)
+  stores.must('the first flush', () => flushes.length === 1)
+  stores.remove(1, 3)
+  stores.must('the second flush', () => flushes.length === 2)
+  engine.flush = flush
+  flushes.shift()!()
+  stores.addLearner(id, 3)
+  return { stores, id, flushes }
+}
+
+t.test('a replica that is replaced in place gets its snapshot after the damaged file is gone', t => {
+  const { stores, flushes } = replaceWhileLeaving()
+  stores.world.runFor(3_000)
+  flushes.shift()!()
+  stores.must('the new replica', () => stores.row(stores.on(3), 'b') === '1')
+  stores.world.runFor(3_000)
+  t.equal(stores.figure('engine_damaged_files'), 0)
+  t.end()
+})
+
+t.test('a damaged file that cannot be dropped delays the new replica only for a while', t => {
+  const { stores } = replaceWhileLeaving()
+  stores.must('the new replica', () => stores.row(stores.on(3), 'b') === '1', 120_000)
+  t.equal(stores.figure('engine_damaged_files'), 1)
+  t.end()
+})
+
 t.test('a region that takes over the rows of a damaged replica in a merge is reported', t => {
   const stores = new Stores(3)
   stores.mustPut('b', '1')
