@@ -8,6 +8,8 @@ export interface Flow {
   readonly writtenBytes: number
 }
 
+export const requestsOf = ({ reads, writes }: Flow): number => reads + writes
+
 export interface RegionFlow extends Flow { readonly regionId: RegionId }
 
 /** The load on a store's leaders, and the store's latency. */

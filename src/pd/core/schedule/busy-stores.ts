@@ -1,5 +1,5 @@
 import type { RegionId, StoreId } from '../../../common/ids.js'
-import { busiestMax, busyPercentMin } from '../../../wire/schedule-messages.js'
+import { busiestMax, busyPercentMin, requestsOf } from '../../../wire/schedule-messages.js'
 import type { StoreLoad } from '../../../wire/schedule-messages.js'
 import type { RegionTree } from '../region-tree.js'
 
@@ -43,10 +43,8 @@ interface Known {
   reports: Kept[]
 }
 
-const requestsOf = ({ load }: Pick<Report, 'load'>): number => load.reads + load.writes
-
 function swingOf(before: StoreLoad, after: StoreLoad): number {
-  const [from, to] = [requestsOf({ load: before }), requestsOf({ load: after })]
+  const [from, to] = [requestsOf(before), requestsOf(after)]
   return Math.abs(to - from) / Math.max(swingRequestsMin, from, to)
 }
 
@@ -82,7 +80,7 @@ export class BusyStores {
     if (this.#sinceMs === undefined || nowMs < Math.max(this.#sinceMs, known.ignoredUntilMs)) return
     const last = known.reports.at(-1)
     if (last !== undefined && nowMs - this.#sinceMs >= jump.afterMs && isJump(last, report)) return this.restart(nowMs)
-    const versions = report.load.busiest.filter(flow => flow.reads + flow.writes >= notableShare * requestsOf(report))
+    const versions = report.load.busiest.filter(flow => requestsOf(flow) >= notableShare * requestsOf(load))
       .map(({ regionId }) => [regionId, this.#tree.byId(regionId)?.version] as const)
     const slotAtMs = last !== undefined && nowMs - last.slotAtMs < settleMs ? known.reports.pop()!.slotAtMs : nowMs
     if (known.reports.push({ ...report, slotAtMs, versions }) > reportsMax) known.reports.shift()
@@ -118,7 +116,7 @@ export class BusyStores {
   /** Estimates the percentage of the store's event loop that `requests` per second take. */
   percentFor(store: StoreId, requests: number): number {
     const latest = this.#stores.get(store)?.latest
-    return latest === undefined ? 0 : latest.percent * Math.min(1, requests / Math.max(1, requestsOf(latest)))
+    return latest === undefined ? 0 : latest.percent * Math.min(1, requests / Math.max(1, requestsOf(latest.load)))
   }
 
   isLongBusy(store: StoreId): boolean {
@@ -150,6 +148,6 @@ export class BusyStores {
 }
 
 function isJump(before: Report, after: Report): boolean {
-  const requests = [requestsOf(before), requestsOf(after)]
+  const requests = [requestsOf(before.load), requestsOf(after.load)]
   return Math.max(before.percent, after.percent) >= jump.percentMin && Math.max(...requests) > jump.factor * Math.min(...requests)
 }

@@ -1,5 +1,5 @@
 import type { RegionId, StoreId } from '../../../common/ids.js'
-import { busiestMax } from '../../../wire/schedule-messages.js'
+import { busiestMax, requestsOf } from '../../../wire/schedule-messages.js'
 import type { Flow, RegionFlow, StoreLoad } from '../../../wire/schedule-messages.js'
 import type { RegionRecord } from '../region-record.js'
 import type { RegionTree } from '../region-tree.js'
@@ -11,8 +11,6 @@ const settleMs = 6_000
 const staleMs = 120_000
 /** A region is loaded if it takes this much of its leader's event loop, with at least so many requests per second. */
 const loadedMin = { percent: 2, requests: 5 }
-
-export const requestsOf = ({ reads, writes }: Flow): number => reads + writes
 
 interface Heat {
   readonly flow: RegionFlow

@@ -113,8 +113,9 @@ export function estimateLoad(measured: ReadonlyMap<StoreId, readonly Report[]>, 
   }))
   const regions = new Map<RegionId, RegionCost>()
   for (const [id, { leader, replica }] of work.regions) {
-    const home = stores.get(tree.byId(id)!.leaderStore!)!
-    const holders = tree.byId(id)!.peers().flatMap(peer => stores.get(peer.storeId) ?? [])
+    const region = tree.byId(id)!
+    const home = stores.get(region.leaderStore!)!
+    const holders = region.peers().flatMap(peer => stores.get(peer.storeId) ?? [])
     // A replica costs no more than the least busy of its stores explains, or that store would seem to have room once it is rid of it.
     const replicaUnit = Math.min(unit, ...holders.map(store => store.unit))
     const cost = { leader: leader * home.unit + replica * (Math.min(unit, home.unit) - replicaUnit), replica: replica * replicaUnit }
