@@ -175,13 +175,11 @@ export class KarstCluster {
       // The first release does not list its operators.
       let isDealt = await this.runningOperators().catch(() => 0) === 0
       await inParallel(keys.length, 16, async at => {
-        const turnOf = (voters: readonly StoreId[]): StoreId => voters[at % voters.length]!
-        const { storeId, voters } = await this.#routeOf(engineKeys[at]!, engineKeys[at]!)
-        isDealt &&= storeId === turnOf(voters)
-        await this.moveLeader(engineKeys[at]!, turnOf)
+        if (await this.moveLeader(engineKeys[at]!, voters => voters[at % voters.length]!)) isDealt = false
       })
       if (isDealt) return
     }
+    process.stderr.write(`karst: PD still moves leaders after ${dealsMax} s, so the stores may lead unequal shares\n`)
   }
 
   async runningOperators(): Promise<number> {
@@ -189,12 +187,16 @@ export class KarstCluster {
     return operators.filter(({ status }) => status === 'running' || status === 'waiting').length
   }
 
-  /** Transfers the leader of an engine key's region to one of its voters, and waits until PD has heard of that. */
-  async moveLeader(key: Uint8Array, choose: (voters: readonly StoreId[]) => StoreId): Promise<void> {
-    for (const untilMs = performance.now() + spreadMsMax; ; await pause(100)) {
+  /**
+   * Transfers the leader of an engine key's region to one of its voters, and waits until PD has heard of that.
+   * @returns false if that voter was the leader already
+   */
+  async moveLeader(key: Uint8Array, choose: (voters: readonly StoreId[]) => StoreId): Promise<boolean> {
+    const untilMs = performance.now() + spreadMsMax
+    for (let tries = 0; ; tries++, await pause(100)) {
       const { address, storeId, context, voters } = await this.#routeOf(key, key)
       const toStoreId = choose(voters)
-      if (storeId === toStoreId) return
+      if (storeId === toStoreId) return tries > 0
       if (performance.now() > untilMs) throw new BenchError(`store ${toStoreId} did not become the leader of region ${context.regionId}`)
       await this.connection.channel(address).call('TransferLeader', { context, toStoreId }, context)
     }
