@@ -87,6 +87,7 @@ static Napi::Object Init(Napi::Env env, Napi::Object exports) {
   karst::InitTurnClock(env, exports);
   karst::InitScheduling(env, exports);
   karst::InitAddressSpace(env, exports);
+  karst::InitHugePages(env, exports);
   karst::InitEngine(env, exports);
   karst::InitScan(env, exports);
   karst::InitRange(env, exports);

@@ -18,6 +18,7 @@ export interface Addon {
   threadCpuMs(): number
   setBatchScheduling(isOn: 0 | 1): void
   keepHeapContiguous(): void
+  collapseIntoHugePages(): void
   notify(address: string, message: string): number
 
   engineOpen(path: string, memtableBytes: number, blockCacheBytes: number, backgroundJobs: number,

@@ -4,7 +4,7 @@ import type { LiveConfig } from '../../server/config/live.js'
 import type { ConfigValues } from '../../server/config/load.js'
 import { storeSchema, storeSettings } from '../../server/config/store-schema.js'
 import { tlsSettings } from '../../server/config/security-fields.js'
-import { keepHeapContiguous } from '../../server/process/address-space.js'
+import { keepHeapContiguous, useHugePagesWhileBusy } from '../../server/process/address-space.js'
 import { measureBusyTime } from '../../server/process/busy-clock.js'
 import { yieldOnSharedCores } from '../../server/process/shared-cores.js'
 import {
@@ -78,6 +78,7 @@ async function run(values: ConfigValues, config: LiveConfig, options: NodeOption
   collectWhileBusy()
   collectYoungGarbageInline()
   keepOptimizedCode()
+  useHugePagesWhileBusy()
   yieldOnSharedCores()
   measureBusyTime()
   return await runNode({

@@ -37,7 +37,7 @@ const grownBytesMin = 16 << 20
 const shrinkLooks = 6
 
 /** @returns a function that tells whether the event loop was busy since its last call */
-function busyCheck(): () => boolean {
+export function busyCheck(): () => boolean {
   let before = performance.eventLoopUtilization()
   return () => {
     const now = performance.eventLoopUtilization()

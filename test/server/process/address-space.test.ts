@@ -1,4 +1,6 @@
 import { execFile } from 'node:child_process'
+import { existsSync, readFileSync } from 'node:fs'
+import { release } from 'node:os'
 import { promisify } from 'node:util'
 import t from 'tap'
 
@@ -29,4 +31,36 @@ t.test('new heap pages share their page tables, and workers still start', { skip
 
 t.test('nothing is reserved under a limit on the address space, even one that would allow it', async t => {
   t.equal((await grow(`ulimit -v ${100 * 2 ** 30}`)).virtualTib, 0)
+})
+
+/** Writes to one page in `step` of 64 MiB, and prints its memory after some time of work or rest. */
+const touchingProcess = (step: number, isBusy: boolean): string => `
+  import { readFileSync } from 'node:fs'
+  import { setImmediate, setTimeout } from 'node:timers/promises'
+  import { useHugePagesWhileBusy } from ${JSON.stringify(module)}
+  const mib = name => readFileSync('/proc/self/smaps_rollup', 'latin1').match(name + ':\\\\s*(\\\\d+)')[1] / 1024
+  const words = new Uint32Array(16 << 20)
+  for (let at = 0; at < words.length; at += ${step} << 10) words[at] = at
+  const before = mib('Anonymous')
+  await setTimeout(100)
+  useHugePagesWhileBusy(100)
+  const untilMs = performance.now() + ${step === 1 && isBusy ? 60_000 : 1_000}
+  while (performance.now() < untilMs && mib('AnonHugePages') < 60) await (${isBusy} ? setImmediate() : setTimeout(1_000))
+  const [hugeMib, grownMib] = [mib('AnonHugePages'), mib('Anonymous') - before]
+  console.log(JSON.stringify({ hugeMib, grownMib, isIntact: words.every((word, at) => word === (at % (${step} << 10) === 0 ? at : 0)) }))`
+
+async function touch(step: number, isBusy: boolean): Promise<{ hugeMib: number; grownMib: number; isIntact: boolean }> {
+  const { stdout } = await promisify(execFile)(process.execPath, ['--input-type=module', '-e', touchingProcess(step, isBusy)])
+  return JSON.parse(stdout) as { hugeMib: number; grownMib: number; isIntact: boolean }
+}
+
+const setting = '/sys/kernel/mm/transparent_hugepage/enabled'
+const collapses = process.arch === 'x64' && existsSync(setting) && readFileSync(setting, 'latin1').includes('[madvise]')
+  && release().localeCompare('6.1', 'en', { numeric: true }) >= 0
+
+t.test('huge pages', { skip: !collapses && 'needs Linux 6.1 with transparent huge pages in madvise mode' }, async t => {
+  const [dense, sparse, idle] = [await touch(1, true), await touch(2, true), await touch(1, false)]
+  t.ok(dense.hugeMib >= 60 && dense.isIntact, `a busy process moves its dense memory: ${dense.hugeMib} MiB`)
+  t.ok(sparse.hugeMib < 24 && sparse.grownMib < 24, `sparse memory is not inflated: ${sparse.grownMib} MiB more`)
+  t.equal(idle.hugeMib, 0, 'an idle process does nothing')
 })
