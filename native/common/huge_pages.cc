@@ -1,4 +1,4 @@
-// Moves the memory of a busy process onto transparent huge pages, which saves most of its TLB misses.
+// Moves the memory of a busy process onto transparent huge pages, to reduce its TLB misses.
 //
 // Asking for huge pages in advance would inflate memory that is used sparsely, and let a page fault of the event loop wait for the
 // kernel's compaction. So a background thread collapses the ranges that are resident already.

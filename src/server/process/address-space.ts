@@ -10,7 +10,7 @@ export function keepHeapContiguous(): void { (loadAddon() as Addon).keepHeapCont
 
 /**
  * Moves densely used memory onto transparent huge pages while the event loop is busy (native/common/huge_pages.cc). A request touches
- * so many objects that TLB misses take about a tenth of a store's CPU time otherwise.
+ * many small objects, so TLB misses are a large part of its cost.
  */
 export function useHugePagesWhileBusy(intervalMs = 2_000): void {
   const isBusy = busyCheck()
