@@ -33,13 +33,24 @@ export interface Growth {
   readonly before: number
   readonly lowest: number
   readonly after: number
-  /** From the node's start to the end of the first window that had half of the possible gain; undefined if none had. */
+  /** From the node's start to `gainedAt`; undefined if there was no lasting gain. */
   readonly seconds: number | undefined
   /** Operations in each second from the node's start. */
   readonly rates: readonly number[]
 }
 
 const growth = { windowSeconds: 5, secondsMax: 120, afterSeconds: 30 }
+
+interface RateWindow {
+  /** When it ended, from the node's start. */
+  readonly seconds: number
+  readonly rate: number
+}
+
+/** The end of the first window that reached `higher`, unless a later one fell below `before`: that was a swing before the moves. */
+export function gainedAt(windows: readonly RateWindow[], before: number, higher: number): number | undefined {
+  return windows.slice(windows.findLastIndex(({ rate }) => rate < before) + 1).find(({ rate }) => rate >= higher)?.seconds
+}
 
 /** Adds a node to a cluster that is under load. @param cap  limits the new stores like the others */
 export async function addNode(cluster: NodeCluster, cap: (pids: readonly number[]) => void, signal: AbortSignal): Promise<Growth> {
@@ -58,15 +69,17 @@ export async function addNode(cluster: NodeCluster, cap: (pids: readonly number[
   cap(pids)
   const higher = before * (1 + cluster.stores.length / storesBefore) / 2
   const rates: number[] = []
-  let [lowest, passed] = [Infinity, 0]
+  const windows: RateWindow[] = []
+  let passed = 0
   let seconds: number | undefined
   while (passed < (seconds === undefined ? growth.secondsMax : seconds + growth.afterSeconds)) {
     await mark()
     passed = (performance.now() - startedMs) / 1_000
     rates.push(Math.round(rateOf(1)))
-    lowest = Math.min(lowest, rateOf(growth.windowSeconds))
-    if (rateOf(growth.windowSeconds) >= higher) seconds ??= passed
+    windows.push({ seconds: passed, rate: rateOf(growth.windowSeconds) })
+    seconds = gainedAt(windows, before, higher)
   }
+  const lowest = Math.min(...windows.map(({ rate }) => rate))
   return { stores: [storesBefore, cluster.stores.length], before, lowest, after: rateOf(growth.windowSeconds), seconds, rates }
 }
 

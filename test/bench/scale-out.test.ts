@@ -1,5 +1,6 @@
 import t from 'tap'
 import type { Window } from '../../bench/scale-out/measure.js'
+import { gainedAt } from '../../bench/scale-out/extras.js'
 import { sectionOf, verdictOf, type RowResult, type SizeResult } from '../../bench/scale-out/report.js'
 import { rows } from '../../bench/scale-out/rows.js'
 
@@ -27,4 +28,12 @@ void t.test('the notes state each cap, and failed operations', async t => {
     growth: { stores: [3, 4], before: 300, lowest: 250, after: 400, seconds: 30, rates: [] },
   })
   t.match(notes.join('\n'), /0\.1 of a core .*\(signals\), and 0\.35 for add-node\.\n2 operations FAILED, the first with: TimeoutError/)
+})
+
+t.test('a gain after adding a node counts only if the rate stays above the old one', t => {
+  const gain = (...rates: number[]): number | undefined => gainedAt(rates.map((rate, seconds) => ({ seconds, rate })), 100, 117)
+  t.equal(gain(100, 60, 110, 120, 110, 130), 3)
+  t.equal(gain(120, 130, 60, 110, 120), 4, 'a swing before the moves')
+  t.equal(gain(120, 60, 110), undefined)
+  t.end()
 })
