@@ -43,9 +43,14 @@ const touchingProcess = (step: number, isBusy: boolean): string => `
   for (let at = 0; at < words.length; at += ${step} << 10) words[at] = at
   const before = mib('Anonymous')
   await setTimeout(100)
-  useHugePagesWhileBusy(100)
-  const untilMs = performance.now() + ${step === 1 && isBusy ? 60_000 : 1_000}
-  while (performance.now() < untilMs && mib('AnonHugePages') < 60) await (${isBusy} ? setImmediate() : setTimeout(1_000))
+  if (${isBusy}) {
+    useHugePagesWhileBusy(100)
+    const untilMs = performance.now() + ${step === 1 ? 60_000 : 1_000}
+    while (performance.now() < untilMs && mib('AnonHugePages') < 60) await setImmediate()
+  } else {
+    useHugePagesWhileBusy()
+    await setTimeout(3_000)
+  }
   const [hugeMib, grownMib] = [mib('AnonHugePages'), mib('Anonymous') - before]
   console.log(JSON.stringify({ hugeMib, grownMib, isIntact: words.every((word, at) => word === (at % (${step} << 10) === 0 ? at : 0)) }))`
 
