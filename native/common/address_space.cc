@@ -3,13 +3,11 @@
 
 #include <algorithm>
 #include <cstdint>
-#include <cstdlib>
-#include <fstream>
-#include <string>
 #include <utility>
 #include <vector>
 
 #include "args.h"
+#include "mappings.h"
 #include "modules.h"
 
 namespace karst {
@@ -28,14 +26,11 @@ constexpr uint64_t kHintsEnd = uint64_t{1} << 46;
 /** The unmapped ranges among V8's addresses. None if the process's mappings cannot be read. */
 std::vector<std::pair<uint64_t, uint64_t>> UnmappedHints() {
   std::vector<std::pair<uint64_t, uint64_t>> gaps;
-  std::ifstream maps("/proc/self/maps");
   uint64_t from = kHintsStart;
-  for (std::string line; from < kHintsEnd && std::getline(maps, line);) {
-    char* dash = nullptr;
-    const uint64_t start = std::min<uint64_t>(std::strtoull(line.c_str(), &dash, 16), kHintsEnd);
-    if (*dash != '-') break;
+  for (const Mapping& mapping : ReadMappings()) {
+    const uint64_t start = std::min(mapping.start, kHintsEnd);
     if (start > from) gaps.emplace_back(from, start);
-    from = std::max<uint64_t>(from, std::strtoull(dash + 1, nullptr, 16));
+    from = std::max(from, mapping.end);
   }
   return gaps;
 }

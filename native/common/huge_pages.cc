@@ -10,17 +10,16 @@
 #include <atomic>
 #include <chrono>
 #include <cstdint>
-#include <cstdlib>
 #include <fstream>
 #include <memory>
 #include <string>
-#include <string_view>
 #include <system_error>
 #include <thread>
 #include <unordered_set>
 #include <vector>
 
 #include "args.h"
+#include "mappings.h"
 #include "modules.h"
 
 namespace karst {
@@ -35,6 +34,7 @@ constexpr size_t kPagesInHuge = kHugeBytes / kPageBytes;
 constexpr size_t kResidentMin = kPagesInHuge * 15 / 16;
 /** MADV_COLLAPSE of Linux 6.1, which older headers lack. Older kernels refuse it. */
 constexpr int kCollapse = 25;
+/** New ranges in one pass. Rechecks do not count, because those of a large process would leave nothing for new ranges. */
 constexpr int kCollapsesMax = 32;
 /** The pause after a pass is this many times as long as the pass, which limits the thread to about 5% of a core. */
 constexpr int kPauseFactor = 20;
@@ -53,13 +53,8 @@ bool IsAdvisable() {
 /** The addresses of all huge-page ranges that lie within one anonymous, writable mapping. */
 std::vector<uint64_t> AnonymousRanges() {
   std::vector<uint64_t> ranges;
-  std::ifstream maps("/proc/self/maps");
-  for (std::string line; std::getline(maps, line);) {
-    char* rest = nullptr;
-    const uint64_t start = std::strtoull(line.c_str(), &rest, 16);
-    if (*rest != '-') break;
-    const uint64_t end = std::strtoull(rest + 1, &rest, 16);
-    if (std::string_view(rest).rfind(" rw-p 00000000 00:00 0", 0) != 0) continue;
+  for (const auto& [start, end, isAnonymousData] : ReadMappings()) {
+    if (!isAnonymousData) continue;
     for (uint64_t at = (start + kHugeBytes - 1) / kHugeBytes * kHugeBytes; at + kHugeBytes <= end; at += kHugeBytes) ranges.push_back(at);
   }
   return ranges;
@@ -86,9 +81,9 @@ class Collapser {
     passes_++;
     for (const uint64_t range : IsAdvisable() ? AnonymousRanges() : std::vector<uint64_t>()) {
       if (ResidentPages(range) < kResidentMin) continue;
-      const bool isDue = tried_.count(range) == 0 || (range / kHugeBytes + passes_) % kRecheckPasses == 0;
-      if (isDue && collapses++ < kCollapsesMax) madvise(At(range), kHugeBytes, kCollapse);
-      else if (tried_.count(range) == 0) continue;
+      const bool isNew = tried_.count(range) == 0;
+      if (isNew && collapses++ >= kCollapsesMax) continue;
+      if (isNew || (range / kHugeBytes + passes_) % kRecheckPasses == 0) madvise(At(range), kHugeBytes, kCollapse);
       tried.insert(range);
     }
     tried_ = std::move(tried);
