@@ -28,6 +28,7 @@ async function startPlayground(folder, { members, stores: storeCount, settings }
     '--stores', String(storeCount), ...settings.flatMap(one => ['--set', one])]
   const playground = spawn(process.execPath, [join(root, 'bin', 'karst.mjs'), ...args], { stdio: ['ignore', 'pipe', members > 1 ? 'ignore' : 'inherit'] })
   const gone = new Promise(resolve => { playground.once('exit', resolve) })
+  process.once('exit', () => { playground.kill('SIGTERM') })
   for await (const line of createInterface({ input: playground.stdout })) {
     const { gateway, pd, stores } = JSON.parse(line)
     return { gateway: gateway.pd.join(','), standard: pd.map(one => one.address).join(','), pd, stores, stop: () => { playground.kill('SIGTERM'); return gone } }
@@ -90,9 +91,10 @@ function runProgram({ program, args, env = {}, failure, timeout }) {
       isInterrupted = true
       run.kill(signal)
     }
-    process.once('SIGINT', pass).once('SIGTERM', pass)
+    const end = () => { run.kill('SIGKILL') }
+    process.once('SIGINT', pass).once('SIGTERM', pass).once('exit', end)
     run.once('close', (status, signal) => {
-      process.off('SIGINT', pass).off('SIGTERM', pass)
+      process.off('SIGINT', pass).off('SIGTERM', pass).off('exit', end)
       resolve({ code: signal !== null || failure?.test(said) ? 1 : status, said: signal === 'SIGKILL' ? `${said}\nout of time` : said })
     })
   })
