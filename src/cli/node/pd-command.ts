@@ -5,7 +5,7 @@ import type { ConfigValues } from '../../server/config/load.js'
 import { pdSchema, pdSettings } from '../../server/config/pd-schema.js'
 import { tlsSettings } from '../../server/config/security-fields.js'
 import { keepHeapContiguous } from '../../server/process/address-space.js'
-import { growHeapAs } from '../../server/process/v8-tuning.js'
+import { growHeapAs, inlineMore } from '../../server/process/v8-tuning.js'
 import { addNodeOptions, liveConfig, readNodeOptions } from './node-options.js'
 import type { NodeOptions } from './node-options.js'
 import { printJson } from '../output.js'
@@ -48,6 +48,7 @@ async function run(values: ConfigValues, config: LiveConfig, options: NodeOption
   const log = createLog(config.log)
   for (const text of values.warnings) log(settings.name, 'warn', 'config.warning', { text })
   growHeapAs('pd')
+  inlineMore()
   return await runNode({
     log, config, stopWithStdin: options.stopWithStdin === true,
     create: onFatal => new PdProcess({

@@ -8,7 +8,7 @@ import { keepHeapContiguous, useHugePagesWhileBusy } from '../../server/process/
 import { measureBusyTime } from '../../server/process/busy-clock.js'
 import { yieldOnSharedCores } from '../../server/process/shared-cores.js'
 import {
-  collectWhileBusy, collectYoungGarbageInline, growHeapAs, keepOptimizedCode, shrinkHeapWhenIdle,
+  collectWhileBusy, collectYoungGarbageInline, growHeapAs, inlineMore, keepOptimizedCode, shrinkHeapWhenIdle,
 } from '../../server/process/v8-tuning.js'
 import type { NodeLink } from '../../server/node/node-link.js'
 import { addNodeOptions, liveConfig, readNodeOptions } from './node-options.js'
@@ -78,6 +78,7 @@ async function run(values: ConfigValues, config: LiveConfig, options: NodeOption
   collectWhileBusy()
   collectYoungGarbageInline()
   keepOptimizedCode()
+  inlineMore()
   useHugePagesWhileBusy()
   yieldOnSharedCores()
   measureBusyTime()

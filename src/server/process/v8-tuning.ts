@@ -1,4 +1,5 @@
 import { getHeapStatistics, setFlagsFromString } from 'node:v8'
+import { usableCores } from './cpu-limit.js'
 
 /** How far the heap may grow beyond what survived the last full collection. */
 const growingPercent = {
@@ -45,6 +46,34 @@ export function busyCheck(): () => boolean {
     before = now
     return utilization > idleShareMax
   }
+}
+
+/** V8's limits on inlining, in bytes of bytecode, by the ending of their flag's name. */
+const inliningLimits = [
+  { ending: '', usual: 460, raised: 1_000 },
+  { ending: '-small', usual: 27, raised: 60 },
+  { ending: '-cumulative', usual: 920, raised: 3_000 },
+  { ending: '-absolute', usual: 4_600, raised: 10_000 },
+] as const
+
+function setInlining(which: 'usual' | 'raised'): void {
+  for (const limit of inliningLimits) setFlagsFromString(`--max-inlined-bytecode-size${limit.ending}=${limit[which]}`)
+}
+
+/**
+ * Raises V8's limits on inlining, because a request passes through many small functions. For the whole process, on Node 20.
+ * Compiling then takes longer. A CPU quota below one core would stall the event loop meanwhile, so such a quota restores the limits for
+ * good. It can be set at any time, as when a container is resized.
+ */
+export function inlineMore(cores: () => number = usableCores, intervalMs = lookMs): void {
+  if (!process.versions.node.startsWith('20.') || cores() < 1) return
+  setInlining('raised')
+  const isBusy = busyCheck()
+  const timer = setInterval(() => {
+    if (!isBusy() || cores() >= 1) return
+    setInlining('usual')
+    clearInterval(timer)
+  }, intervalMs).unref()
 }
 
 /**

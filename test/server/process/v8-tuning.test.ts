@@ -29,3 +29,27 @@ t.test('a busy process gets one full collection when it has had none for the giv
   t.equal(stderr, '', 'V8 knows every flag')
   t.equal(stdout, '1\n')
 })
+
+/** It prints whether V8's flags differ from the usual ones: at the start, and after it has been busy with each further number of cores. */
+const resizedProcess = (cores: readonly number[]): string => `
+  import { setImmediate } from 'node:timers/promises'
+  import { cachedDataVersionTag } from 'node:v8'
+  import { inlineMore } from ${JSON.stringify(module)}
+  const usual = cachedDataVersionTag()
+  let [cores, ...later] = ${JSON.stringify(cores)}
+  inlineMore(() => cores, 10)
+  const seen = [cachedDataVersionTag() !== usual]
+  for (cores of later) {
+    for (const untilMs = performance.now() + 50; performance.now() < untilMs;) await setImmediate()
+    await setImmediate()
+    seen.push(cachedDataVersionTag() !== usual)
+  }
+  console.log(seen.join())`
+
+t.test('the limits on inlining are raised on Node 20, until there is a CPU quota below one core', async t => {
+  const isRaised = process.versions.node.startsWith('20.')
+  for (const [cores, expected] of [[[2, 1, 0.5, 2], [isRaised, isRaised, false, false]], [[0.5, 2], [false, false]]] as const) {
+    const { stdout, stderr } = await promisify(execFile)(process.execPath, ['--input-type=module', '-e', resizedProcess(cores)])
+    t.same([stdout, stderr], [`${expected.join()}\n`, ''], `cores: ${cores.join(', ')}`)
+  }
+})
