@@ -340,6 +340,7 @@ class TxnService {
     const nothing = { minCommitTs: tsZero, onePcCommitTs: tsZero }
     const isCalculated = request.tryOnePc || request.secondaries !== undefined
     const adapt: Adapt<typeof request> = (asked, { region, term }) => {
+      if (!this.#concurrency.isAhead(asked.minCommitTs)) this.commits.prewritten.observe(asked)
       if (this.#timestamps.isInStep(region.regionId, term)) return ok(asked)
       return rpc.takesNoFallback === true ? err({ kind: 'MaxTimestampNotSynced' }) : ok(inTwoPhases(asked))
     }

@@ -1,8 +1,9 @@
 // In a busy region, commits that no client waits for run as one command and share the Raft entry of a later prewrite.
 import t from 'tap'
 import { emptyBytes, fromUtf8 } from '../../src/common/bytes.js'
+import type { Ts } from '../../src/common/ids.js'
 import { encodeBytes } from '../../src/common/memcomparable.js'
-import { tsNext, tsZero } from '../../src/common/ts-codec.js'
+import { tsMax, tsNext, tsPrevious, tsZero } from '../../src/common/ts-codec.js'
 import { commitDelays } from '../../src/txn/commit/delayed-commits.js'
 import type { Requests } from '../../src/wire/messages.js'
 import { key, put, TxnStores } from './stores.js'
@@ -95,6 +96,22 @@ t.test('the primary of an async commit is delayed if its commit timestamp dates 
   stores.get('unrelated')
   const asked = stores.ask('KvCommit', { keys: [key('a')], startTs, commitTs: stores.answerOf(prewrite).minCommitTs })
   t.same([stores.after(roundMs, asked), stores.after(commitDelays.maxMs, asked)], ['waiting', 'ok'])
+})
+
+t.test('so it is if only the minCommitTs of other prewrites shows that, unless one is ahead of PD', async t => {
+  const stores = new Busy()
+  const prewrite = (name: string, startTs: Ts, minCommitTs: Ts): Asked<'KvPrewrite'> =>
+    stores.ask('KvPrewrite', stores.prewriteOf(startTs, [put(name, name)], { secondaries: [key('elsewhere')], minCommitTs }))
+  const [a, b, c, d] = [stores.now(), stores.now(), stores.now(), stores.now()]
+  const [first] = [prewrite('a', a, tsNext(stores.now())), prewrite('b', b, tsNext(stores.now()))]
+  const asked = stores.ask('KvCommit', { keys: [key('a')], startTs: a, commitTs: stores.answerOf(first).minCommitTs })
+  t.same([stores.after(roundMs, asked), stores.after(commitDelays.maxMs, asked)], ['waiting', 'ok'])
+
+  t.equal(stores.after(roundMs, prewrite('c', c, tsPrevious(tsMax))), 'Abort')
+  stores.other()
+  stores.answerOf(prewrite('d', d, tsNext(stores.now())))
+  const fallenBack = stores.ask('KvCommit', { keys: [key('d')], startTs: d, commitTs: stores.now() })
+  t.same([stores.after(roundMs, fallenBack), stores.delayed], ['ok', 1])
 })
 
 t.test('a request that needs a delayed key waits for one Raft round, and never sees the lock', async t => {

@@ -1,6 +1,6 @@
 import { equalBytes, hashBytes } from '../../common/bytes.js'
 import type { Ts } from '../../common/ids.js'
-import { tsZero } from '../../common/ts-codec.js'
+import { laterTs, tsPrevious, tsZero } from '../../common/ts-codec.js'
 import type { CommitRequest, PrewriteRequest } from '../../mvcc/commands.js'
 
 /** The most transactions tracked. Beyond it all are forgotten, which is safe: their commits just run without a delay. */
@@ -25,6 +25,10 @@ interface Txn {
 // Hot path: measure changes with bench txn.
 export class Prewritten {
   readonly #txns = new Map<Ts, Txn>()
+  #issuedTs = tsZero
+
+  /** Call it when an async-commit or 1PC prewrite begins. Clients set its `minCommitTs` just above a timestamp that PD has issued. */
+  observe({ minCommitTs }: PrewriteRequest): void { this.#issuedTs = laterTs(this.#issuedTs, tsPrevious(minCommitTs)) }
 
   /** @param maxTs  the store's max_ts, if the prewrite has written async-commit locks */
   add({ startTs, primary, mutations }: PrewriteRequest, maxTs: Ts | undefined): void {
@@ -34,7 +38,7 @@ export class Prewritten {
       this.#txns.set(startTs, txn = { primaryHash: hashBytes(primary), open: 0, decidedUpTo: tsZero })
     }
     txn.open++
-    if (maxTs !== undefined && mutations.some(({ key }) => equalBytes(key, primary))) txn.decidedUpTo = maxTs
+    if (maxTs !== undefined && mutations.some(({ key }) => equalBytes(key, primary))) txn.decidedUpTo = laterTs(maxTs, this.#issuedTs)
   }
 
   /** Records a commit. @returns true if its transaction is known to be decided without it */
