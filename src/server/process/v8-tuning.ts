@@ -99,18 +99,20 @@ export function shrinkHeapWhenIdle(): void {
   }, lookMs).unref()
 }
 
-/** V8's memory reducer begins by itself 100 s after the last full collection, however busy the process is. Two intervals are less. */
-const collectionIntervalMs = 42_000
+/** V8's memory reducer begins by itself 100 s after the last full collection, however busy the process is. */
+const collectionIntervalMs = 80_000
+/** A collection in this last share of an interval replaces the one at its end. Collections are thus at most 90 s apart. */
+const recentShare = 1 / 8
 /** A timer that fires up to this early does not end the same interval twice. */
 const earlyMsMax = 100
 
 /**
- * Starts an ordinary incremental collection when a busy process has had none for a whole interval. The memory reducer's own would discard
- * the optimized code, and halve the rate for seconds. The intervals follow the wall clock, so that the stores of a cluster pause together:
- * a client that uses all of them would otherwise wait for each in turn. For the whole process.
+ * Starts an ordinary incremental collection at the end of each interval in which the process was busy. The memory reducer's own would
+ * discard the optimized code, and halve the rate for seconds. The intervals follow the wall clock, so that the stores of a cluster pause
+ * together: a client that uses all of them would otherwise wait for each in turn. For the whole process.
  */
 export function collectWhileBusy(intervalMs = collectionIntervalMs): void {
-  let [isCollected, isAsked] = [true, false]
+  let [collectedAtMs, isAsked] = [performance.now(), false]
   const ask = (isWanted: boolean): void => {
     // The flag is the heap's growth towards its limit, in percent, at which marking begins.
     if (isWanted !== isAsked) setFlagsFromString(`--incremental-marking-hard-trigger=${isWanted ? 1 : 0}`)
@@ -118,7 +120,7 @@ export function collectWhileBusy(intervalMs = collectionIntervalMs): void {
   }
   // Detects full collections, because only they run finalizers.
   const sentinels = new FinalizationRegistry<undefined>(() => {
-    isCollected = true
+    collectedAtMs = performance.now()
     ask(false)
     sentinels.register({}, undefined)
   })
@@ -126,8 +128,7 @@ export function collectWhileBusy(intervalMs = collectionIntervalMs): void {
   const isBusy = busyCheck()
   const awaitEnd = (): void => {
     setTimeout(() => {
-      ask(isBusy() && !isCollected)
-      isCollected = false
+      ask(isBusy() && performance.now() - collectedAtMs > recentShare * intervalMs)
       awaitEnd()
     }, intervalMs + earlyMsMax - (Date.now() + earlyMsMax) % intervalMs).unref()
   }

@@ -14,7 +14,7 @@ const busyProcess = `
   new PerformanceObserver(list => {
     for (const { detail } of list.getEntries()) if (detail.kind === constants.NODE_PERFORMANCE_GC_MAJOR) full.push(detail.flags)
   }).observe({ entryTypes: ['gc'] })
-  collectWhileBusy(1_000)
+  collectWhileBusy(2_000)
   let [kept, roundsLeft] = [[], 300]
   const work = () => {
     for (let at = 0; at < 20_000; at++) globalThis.garbage = { at }
@@ -28,6 +28,39 @@ t.test('a busy process gets one full collection when it has had none for the giv
   const { stdout, stderr } = await promisify(execFile)(process.execPath, ['--no-memory-reducer', '--input-type=module', '-e', busyProcess])
   t.equal(stderr, '', 'V8 knows every flag')
   t.equal(stdout, '1\n')
+})
+
+/** Runs for 400 s on a manual clock, with one collection of its own. It prints the seconds at which it asked V8 for others. */
+const clockedProcess = (ownSecond: number): string => `
+  import { setImmediate } from 'node:timers/promises'
+  import { cachedDataVersionTag } from 'node:v8'
+  import { collectWhileBusy } from ${JSON.stringify(module)}
+  let [nowMs, timer] = [0]
+  Date.now = performance.now = () => nowMs
+  performance.eventLoopUtilization = () => ({ utilization: 1 })
+  globalThis.setTimeout = (run, ms) => (timer = { run, atMs: nowMs + ms, unref() {} })
+  const [usual, asked] = [cachedDataVersionTag(), []]
+  collectWhileBusy()
+  for (let second = 1; second <= 400; second++) {
+    nowMs = 1_000 * second
+    if (timer.atMs <= nowMs) timer.run()
+    if (cachedDataVersionTag() !== usual) asked.push(second)
+    else if (second !== ${ownSecond}) continue
+    await new Promise(resolve => { (globalThis.registry = new FinalizationRegistry(resolve)).register({}); setImmediate().then(() => gc()) })
+    await setImmediate()
+  }
+  console.log(JSON.stringify(asked))`
+
+t.test('busy processes collect at the same moments, whenever each collected by itself', async t => {
+  const moments = new Set<number>()
+  for (const ownSecond of [90, 130, 149, 152]) {
+    const { stdout } = await promisify(execFile)(process.execPath, ['--expose-gc', '--input-type=module', '-e', clockedProcess(ownSecond)])
+    const asked = JSON.parse(stdout) as number[]
+    for (const second of asked) moments.add(second)
+    const all = [0, ownSecond, ...asked, 400].sort((left, right) => left - right)
+    t.ok(all.every((second, at) => at === 0 || second - all[at - 1]! <= 90), `V8's memory reducer never gets its 100 s: ${all.join()}`)
+  }
+  t.same([...moments].sort((left, right) => left - right), [80, 160, 240, 320, 400])
 })
 
 /** It prints whether V8's flags differ from the usual ones: at the start, and after it has been busy with each further number of cores. */
