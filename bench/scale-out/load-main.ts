@@ -55,7 +55,7 @@ function start({ row, keyspace, records, inFlight }: LoadJob): void {
         latenciesUs.recordValue(Math.ceil(1_000 * (performance.now() - startedMs)))
       } catch (error) {
         counts.failed++
-        counts.firstError ??= String(error)
+        counts.firstError ??= `${String(error)} (${process.uptime().toFixed(0)} s after the cluster's start)`
       }
     }
   }))

@@ -25,6 +25,13 @@ export interface Window {
   readonly syncs: number
 }
 
+export interface StartedOperator {
+  readonly name: string
+  /** The scheduler that started it. */
+  readonly by: string
+  readonly seconds: number
+}
+
 const counters = {
   requests: 'transport_requests_total', raftMessages: 'raft_messages_sent_total', raftFrames: 'transport_raft_frames_sent_total',
   syncs: 'raft_log_syncs_total',
@@ -106,6 +113,14 @@ export async function spreadLoad(cluster: NodeCluster, job: LoadJob, signal: Abo
     await loadFor(isOver ? requests.length : sumOf(requests) / Math.max(1, ...requests))
     if (isOver) return isSpread ? seconds : undefined
   }
+}
+
+/** The operators that PD has started since a time of `performance.now()`, oldest first. `seconds` counts from that time. */
+export async function operatorsSince({ admin }: NodeCluster, sinceMs: number): Promise<readonly StartedOperator[]> {
+  const records = await admin.connection.pd.getOperators([])
+  const passedMs = performance.now() - sinceMs
+  return records.map(({ name, by, startedMsAgo }) => ({ name, by, seconds: Math.round((passedMs - startedMsAgo) / 1_000) }))
+    .filter(({ seconds }) => seconds >= 0).sort((left, right) => left.seconds - right.seconds)
 }
 
 /** Waits until PD has had no operator for `restSeconds`, or for `secondsMax` in all. */

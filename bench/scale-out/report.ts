@@ -1,7 +1,7 @@
 import { median } from '../harness/figures.js'
 import type { Section } from '../harness/section.js'
 import type { Growth, IdleCost, TsoCeiling } from './extras.js'
-import type { Window } from './measure.js'
+import type { StartedOperator, Window } from './measure.js'
 import { growthCapFactor, type Row } from './rows.js'
 
 export interface SizeResult {
@@ -12,6 +12,8 @@ export interface SizeResult {
   /** When the measurement began: the regions under load, and the requests per second that each store led. */
   readonly placement: { readonly regions: number; readonly requests: readonly number[] }
   readonly windows: Window[]
+  /** PD's splits and moves during the measurement. */
+  readonly operators: readonly StartedOperator[]
 }
 
 export interface RowResult {
@@ -88,6 +90,11 @@ function notesOf(results: Results): readonly string[] {
       + `The small cluster's busiest store used ${percent(busiestOf(small))} ${unit} (at least ${percent(validity.busiestMin)}), and the `
       + `machine was ${percent(Math.min(idleOf(small), idleOf(large)))} idle (at least ${percent(validity.idleMin)}).`
   })
+  for (const { row, sizes } of rows) {
+    for (const { stores, operators } of sizes.filter(size => size.operators.length > 0)) {
+      notes.push(`${row.about}, ${stores} stores: operators that PD started during the measurement: ${operators.length}.`)
+    }
+  }
   if (rows.length > 0) notes.push('The columns from "store µs" on are per operation. Messages and frames are Raft\'s, and syncs the Raft log\'s.')
   if (rows.length > 0 || growth !== undefined) {
     notes.push(cap === undefined ? 'The stores ran without caps.' : `Each store had ${cap.share} of a core for all its threads (${cap.method})${

@@ -9,7 +9,7 @@ import { printSection } from '../harness/section.js'
 import type { LoadJob } from './clients.js'
 import { openCpuCaps, pinToCores, type CpuCaps } from './cpu-caps.js'
 import { addNode, idleCost, tsoCeiling } from './extras.js'
-import { awaitRest, measure, placementOf, spreadLoad } from './measure.js'
+import { awaitRest, measure, operatorsSince, placementOf, spreadLoad } from './measure.js'
 import { NodeCluster } from './node-cluster.js'
 import { sectionOf, verdictOf, type Results, type SizeResult } from './report.js'
 import { growthCapFactor, rows, type Row } from './rows.js'
@@ -20,7 +20,7 @@ const uncappedCoresMin = 40
 /** Under gets the clients take as much CPU time as the 15 stores, and the machine must keep idle time. */
 const shareOfMachine = 0.03
 /** `records` is for each store. */
-const defaults = { seconds: 14, rounds: 5, records: 4_000 }
+const defaults = { seconds: 14, rounds: 9, records: 4_000 }
 /** A store that runs code for the first time has this multiple of its cap. Compiling takes seconds of CPU time, and would stall it. */
 const coldCapFactor = 4
 const coldSecondsMax = 40
@@ -180,9 +180,11 @@ class ScaleOut {
       if (this.#caps !== undefined) await this.#sleep(this.#context.isGiven('warmUp') ? this.#options.warmUp : cappedWarmUpSeconds)
       await both(cluster => awaitRest(cluster, rest.seconds, rest.secondsMax, signal))
     })
+    const startedMs = performance.now()
     const sizes = await this.#step(`${row.about}: measuring`, () => both(async (cluster): Promise<SizeResult> => ({
       stores: cluster.stores.length, inFlight: this.#job(cluster, row).inFlight, spreadSeconds: spread[cluster === small ? 0 : 1],
       placement: await placementOf(cluster), windows: await measure(cluster, this.#options, this.results.cap?.share, signal),
+      operators: await operatorsSince(cluster, startedMs),
     })))
     await this.#stopLoads()
     return sizes

@@ -7,7 +7,7 @@ import { rows } from '../../bench/scale-out/rows.js'
 const costs = { p99Ms: 1, storeCpuUs: 1, pdCpuUs: 1, clientCpuUs: 1, requests: 1, raftMessages: 1, raftFrames: 1, syncs: 1 }
 
 const size = (stores: number, rates: readonly number[], change: Partial<Window> = {}): SizeResult => ({
-  stores, inFlight: stores, spreadSeconds: 20, placement: { regions: stores, requests: [] },
+  stores, inFlight: stores, spreadSeconds: 20, placement: { regions: stores, requests: [] }, operators: [],
   windows: rates.map(perSecond => ({ ...costs, perSecond, storeShares: Array(stores).fill(1), idleShare: 0.3, ...change })),
 })
 const gets = (small: SizeResult, large: SizeResult): RowResult => ({ row: rows.find(row => row.name === 'get')!, sizes: [small, large] })
@@ -28,6 +28,12 @@ void t.test('the notes state each cap, and failed operations', async t => {
     growth: { stores: [3, 4], before: 300, lowest: 250, after: 400, seconds: 30, rates: [] },
   })
   t.match(notes.join('\n'), /0\.1 of a core .*\(signals\), and 0\.35 for add-node\.\n2 operations FAILED, the first with: TimeoutError/)
+})
+
+void t.test('the notes name a measurement during which PD moved regions', async t => {
+  const large = { ...size(12, [350]), operators: [{ name: 'moveLeader', by: 'balance-hot-region', seconds: 3 }] }
+  const { notes } = sectionOf({ cap: undefined, rows: [gets(size(3, [100]), large)], failed: 0 })
+  t.same(notes.filter(note => note.includes('operators')), ['raw gets, 12 stores: operators that PD started during the measurement: 1.'])
 })
 
 t.test('a gain after adding a node counts only if the rate stays above the old one', t => {
