@@ -1,6 +1,6 @@
 /** Folders that each release wrote open whole, its backups restore, and folders of a later release are refused by their version number. */
 import { createHash } from 'node:crypto'
-import { readFileSync, readdirSync, statSync, writeFileSync } from 'node:fs'
+import { readFileSync, readdirSync, renameSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import type { Test } from 'tap'
@@ -17,6 +17,7 @@ import { folder } from '../cli/kit.js'
 import { CliSession } from '../cli/cli-session.js'
 import { expected, planNodes, ttlSeconds, unpack } from './data-folders.js'
 import type { RecordedPhases } from './data-folders.js'
+import { ingestStagedFile, readStagedRows, stagedRows } from './data-staged.js'
 import type { Nodes } from './nodes.js'
 import { currentRoot, isSince, releases } from './releases.js'
 import type { ReleaseName } from './releases.js'
@@ -44,6 +45,7 @@ const hasTtl = async (cluster: Cluster): Promise<boolean> => (await cluster.clie
 for (const release of releases) {
   t.test(`the folders of ${release} open whole and take writes`, async t => {
     const { home } = await unpacked(t, release)
+    if (isSince(release, 'f6f19e09')) renameSync(join(home, 'node-1/slot-1'), join(home, 'store-1'))
     const { clusterId, storeId } = JSON.parse(readFileSync(join(home, 'store-1/STORE.json'), 'utf8')) as Record<string, unknown>
     const phases = isSince(release, 'e0780dfb') ? recordedPhases(t, home) : undefined
     const cluster = await opened(t, home)
@@ -61,6 +63,27 @@ for (const release of releases) {
     await client.transact(txn => txn.put('t/01', 'txn'))
     t.same([await client.raw.get('new'), await client.transact(txn => txn.get('t/01'))].map(value => Buffer.from(value!).toString()), ['raw', 'txn'])
     if (phases !== undefined) await checkBackups(t, home, cluster, phases)
+  })
+}
+
+for (const release of releases.filter(one => isSince(one, 'f6f19e09'))) {
+  t.test(`a node of ${release} starts with its identity, its rows and its staged files`, async t => {
+    const { home, nodes } = await unpacked(t, release)
+    const recorded = (path: string): Record<string, unknown> => JSON.parse(readFileSync(join(home, path), 'utf8')) as Record<string, unknown>
+    const [{ nodeId }, { storeId }] = [recorded('node-1/NODE.json'), recorded('node-1/slot-1/STORE.json')]
+    const [, ready] = await nodes.start(currentRoot)
+    t.has(ready, { nodeId, stores: [{ storeId }] })
+    t.same(await karstContentsOf({ connect }, nodes.pdAddresses), expected)
+    const pd = nodes.pdAddresses[0]!
+    t.same(await readStagedRows(pd), stagedRows.ingested, 'the ingest that ended the recording')
+    await ingestStagedFile(pd, home)
+    t.same(await readStagedRows(pd), [...stagedRows.ingested, ...stagedRows.waiting], 'the file that was only staged')
+  })
+
+  t.test(`the stores of ${release} wrote its backups`, async t => {
+    const { home } = await unpacked(t, release)
+    const { first } = JSON.parse(readFileSync(join(home, 'contents.json'), 'utf8')) as RecordedPhases
+    t.ok(readdirSync(join(home, 'backups', first.backup, 'data')).some(name => name.endsWith('.sst')))
   })
 }
 

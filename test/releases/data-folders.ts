@@ -5,6 +5,7 @@ import { dirname, join } from 'node:path'
 import { gunzipSync, gzipSync } from 'node:zlib'
 import { patienceMs } from '../../src/verify/waiting.js'
 import { CliSession } from '../cli/cli-session.js'
+import { stageFiles } from './data-staged.js'
 import { writeEtcdKeys, writeTidbDatabase } from './data-tikv.js'
 import { Nodes } from './nodes.js'
 import { isSince, libraryOf, recordedFolder, releases } from './releases.js'
@@ -22,7 +23,7 @@ const isDisposable = (path: string): boolean => /\/(LOCK|LOG(\.old\.\d+)?|space_
 function pack(home: string, release: ReleaseName): void {
   const archive: Archive = {}
   for (const path of readdirSync(home, { recursive: true, encoding: 'utf8' }).sort()) {
-    if (!/^(pd-|store-|backups\/|contents\.json$)/.test(path) || isDisposable(path) || !statSync(join(home, path)).isFile()) continue
+    if (!/^(pd-|store-|node-|backups\/|(contents|staged)\.json$)/.test(path) || isDisposable(path) || !statSync(join(home, path)).isFile()) continue
     const bytes = readFileSync(join(home, path))
     archive[path] = { size: bytes.length, base64: bytes.toString('base64', 0, bytes.findLastIndex(byte => byte !== 0) + 1) }
   }
@@ -40,7 +41,7 @@ export function unpack(release: ReleaseName, home: string): void {
 /** One PD member and one store, at the ports that the folders remember. They lie below the range that other tests draw from. */
 export const planNodes = (release: ReleaseName, home: string): Promise<Nodes> => Nodes.plan(home, {
   pd: 1, stores: 1, firstPort: 9_400 + 10 * releases.indexOf(release), pdArgs: ['--set', 'replication.max-replicas=1'],
-  storeArgs: ['--labels', 'zone=a', '--set', 'storage.reserve-space=0B'],
+  storeArgs: ['--labels', 'zone=a', '--set', 'storage.reserve-space=0B'], hasNodes: isSince(release, 'f6f19e09'),
 })
 
 export type Phase = 'first' | 'second'
@@ -105,7 +106,8 @@ export async function recordDataFolders(release: ReleaseName, root: string, home
     writeFileSync(join(home, 'contents.json'), JSON.stringify(phases))
   }
   try {
-    const [, store] = await nodes.start(root)
+    const [, ready] = await nodes.start(root)
+    const [store] = ready!.stores as Record<string, unknown>[] | undefined ?? [ready]
     await write(root, nodes, 'first')
     await karst('ctl', 'region', 'split', '--key', 'm')
     if (isSince(release, '290b2f5')) {
@@ -118,6 +120,7 @@ export async function recordDataFolders(release: ReleaseName, root: string, home
     await karst('ctl', 'region', 'split', '--key', 'z')
     await write(root, nodes, 'second')
     await endPhase('second', '--incremental')
+    if (isSince(release, 'f6f19e09')) await stageFiles(nodes.pdAddresses[0]!, home)
   } finally {
     await Promise.all([nodes.kill(), cli.close()])
   }

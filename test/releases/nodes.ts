@@ -78,13 +78,16 @@ export interface Layout {
   readonly firstPort?: number
   readonly pdArgs?: readonly string[]
   readonly storeArgs?: readonly string[]
+  /** Each store runs under a `karst node` of its own, whose data folder is node-1, node-2 and so on. */
+  readonly hasNodes?: boolean
 }
 
 export class Nodes {
   private constructor(readonly pdAddresses: readonly string[], readonly pd: readonly Node[], readonly stores: readonly Node[]) {}
 
   /** Nothing is started yet. Data folders are `home`/pd-1, `home`/store-1 and so on. */
-  static async plan(home: string, { pd, stores, firstPort, pdArgs = [], storeArgs = [] }: Layout): Promise<Nodes> {
+  static async plan(home: string, { pd, stores, firstPort, pdArgs = [], storeArgs = [], hasNodes = false }: Layout): Promise<Nodes> {
+    const command = hasNodes ? ['node', '--stores', '1'] : ['store']
     const wanted = Array.from({ length: 3 * pd + 2 * stores }, (_, at) => firstPort === undefined ? 0 : firstPort + at)
     const addresses = (await loopbackPorts(wanted)).map(port => `127.0.0.1:${port}`)
     const [clients, peers] = [addresses.splice(0, pd), addresses.splice(0, pd)]
@@ -92,8 +95,8 @@ export class Nodes {
     return new Nodes(clients,
       clients.map((client, at) => new Node(`pd-${at + 1}`, addresses.pop()!, home, ['pd', '--name', `pd-${at + 1}`,
         '--client-urls', `http://${client}`, '--peer-urls', `http://${peers[at]}`, '--initial-cluster', members, ...pdArgs])),
-      Array.from({ length: stores }, (_, at) => new Node(`store-${at + 1}`, addresses.pop()!, home,
-        ['store', '--addr', addresses.pop()!, '--pd', clients.join(','), ...storeArgs])))
+      Array.from({ length: stores }, (_, at) => new Node(`${command[0]}-${at + 1}`, addresses.pop()!, home,
+        [...command, '--addr', addresses.pop()!, '--pd', clients.join(','), ...storeArgs])))
   }
 
   get all(): readonly Node[] { return [...this.pd, ...this.stores] }

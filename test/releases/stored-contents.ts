@@ -27,6 +27,9 @@ export interface Contents extends KarstContents {
 
 export const otherKeyspace = 7
 
+/** Of the API V1 keys in staged files (data-staged.ts). They are not part of `Contents`. */
+export const stagedPrefix = 'staged/'
+
 export async function rowsOfScan(scan: AsyncIterable<{ readonly key: Uint8Array; readonly value: Uint8Array }>): Promise<Rows> {
   const rows: Rows = []
   for await (const { key, value } of scan) rows.push([text(key), text(value)])
@@ -47,7 +50,7 @@ export async function karstContentsOf({ connect }: Pick<typeof karst, 'connect'>
 }
 
 /** All transactional keys of API V1, which is what TiDB uses. The cluster has one store. */
-async function scanTidb(pdAddress: string): Promise<KvPair[]> {
+export async function scanTidb(pdAddress: string): Promise<KvPair[]> {
   const endpoint = await OpenEndpoint.at(pdAddress)
   try {
     const [all, version] = [[] as KvPair[], await endpoint.timestamp()]
@@ -72,6 +75,7 @@ const groupOf = (key: Buffer): string =>
 function digestsOf(pairs: readonly KvPair[]): Contents['tidb'] {
   const groups = new Map<string, string[]>()
   for (const { key, value } of pairs) {
+    if (text(key).startsWith(stagedPrefix)) continue
     const name = groupOf(Buffer.from(key))
     if (!groups.has(name)) groups.set(name, [])
     groups.get(name)!.push(text(key), text(value))

@@ -1,4 +1,4 @@
-/** What surface.ts sends. REGION and STORE stand for ids. Add new commands and paths here; the text is part of the recorded lines. */
+/** What surface.ts sends. REGION, STORE and NODENAME stand for ids. Add new commands and paths here; the text is part of the recorded lines. */
 
 export const kvCommands: readonly string[] = [
   'put a 1', 'put b 2 --ttl 1000', 'put c 3 --if-absent', 'put c 4 --if-absent', 'get a', 'get absent', 'get a --explain', 'get 61 --hex',
@@ -24,7 +24,7 @@ export const ctlCommands: readonly string[] = [
   'explain store STORE', 'hot', 'resolved', 'operator show', 'operator history', 'region transfer-leader --region REGION --to-store STORE',
   'operator add transfer-leader --region REGION --store STORE', 'store label STORE rack=1', 'store limit STORE 20', 'store up STORE',
   'scheduler pause balance-leader-scheduler', 'scheduler resume balance-leader-scheduler', 'region check REGION',
-  'compact --store STORE --no-wait', 'region --key t --mode txn',
+  'compact --store STORE --no-wait', 'region --key t --mode txn', 'gc reset', 'config show store', 'config show pd',
 ]
 
 const everyNode = ['/', '/status', '/ready', '/ready?verbose', '/live', '/config', '/metrics']
@@ -45,7 +45,7 @@ const pdApi = [
   'config/rules/region/REGION', 'config/rules/key/72', 'config/rule', 'config/rule/pd/default', 'config/rule_groups', 'config/rule_group',
   'config/rule_group/pd', 'config/placement-rule', 'config/placement-rule/pd', 'admin/log', 'admin/cache/region/REGION',
   'region/explain/REGION', 'regions?limit=1', 'config/region-label/rules', 'config/region-label/rules/ids', 'config/region-label/rule',
-  'config/region-label/rule/surface', 'region/id/REGION/labels',
+  'config/region-label/rule/surface', 'region/id/REGION/labels', 'admin/reset-ts',
 ]
 
 export const regionLabelRule = {
@@ -68,3 +68,10 @@ export const firstReleasePdPaths: readonly string[] = onPd([
   'region/explain/REGION', 'region/key/72',
 ])
 export const storePaths: readonly string[] = [...everyNode, '/regions', '/region/REGION']
+
+/** For a cluster with one `karst node`. Each runs once. */
+export const nodeRequests = {
+  ctl: ['node', 'node list', 'node show NODENAME', 'explain node NODENAME', 'node maintenance NODENAME --end', 'member leader-priority pd-1 1'],
+  pd: ['nodes', 'node/NODENAME', 'node/NODENAME/maintenance'].map(path => `/pd/api/v1/${path}`),
+  node: everyNode,
+} as const

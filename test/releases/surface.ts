@@ -3,6 +3,7 @@
  * output, HTTP routes, gRPC methods and metrics. A request that a release does not know yields no lines.
  */
 import { once } from 'node:events'
+import { mkdirSync } from 'node:fs'
 import { request as httpRequest } from 'node:http'
 import type { IncomingMessage } from 'node:http'
 import { join } from 'node:path'
@@ -11,7 +12,9 @@ import { patienceMs } from '../../src/verify/waiting.js'
 import { CliSession } from '../cli/cli-session.js'
 import { Nodes, startService } from './nodes.js'
 import { libraryOf } from './releases.js'
-import { backupCommands, clientPortPaths, ctlCommands, kvCommands, pdPaths, regionLabelRule, splitCommand, storePaths } from './surface-requests.js'
+import {
+  backupCommands, clientPortPaths, ctlCommands, kvCommands, nodeRequests, pdPaths, regionLabelRule, splitCommand, storePaths,
+} from './surface-requests.js'
 import { librarySurface } from './surface-types.js'
 import { grpcMethodsAt, schemaLines } from './surface-wire.js'
 
@@ -41,7 +44,7 @@ function metricLines(role: string, text: string): string[] {
   })
 }
 
-const topCommands = ['playground', 'kv', 'ctl', 'top', 'backup', 'pd', 'store', 'setup', 'bench', 'verify', 'sim']
+const topCommands = ['playground', 'kv', 'ctl', 'top', 'backup', 'pd', 'node', 'store', 'setup', 'bench', 'verify', 'sim']
 
 /** Runs a release, with a small cluster of its own. */
 export class SurfaceProbe {
@@ -95,6 +98,7 @@ export class SurfaceProbe {
     await nodes.untilReplicated(2)
     await this.#grpc(pd, store!)
     await this.#backupAndPlayground()
+    if (this.found.has('cli karst node --stores VALUE')) await this.#node()
   }
 
   /**
@@ -150,6 +154,26 @@ export class SurfaceProbe {
     }
   }
 
+  /** `karst node`, in a cluster of its own. */
+  async #node(): Promise<void> {
+    await this.#configKeys('node')
+    const home = join(this.#home, 'with-node')
+    mkdirSync(home)
+    const nodes = await Nodes.plan(home, { pd: 1, stores: 1, hasNodes: true, pdArgs: ['--set', 'replication.max-replicas=1'] })
+    try {
+      const [, ready] = await nodes.start(this.#root)
+      this.#add(shapeOf('json node $', ready))
+      this.#ids.set('NODENAME', String(ready!.host))
+      await nodes.stores[0]!.untilReady()
+      await nodes.untilReplicated()
+      await this.#commands('ctl', nodeRequests.ctl, nodes.pdAddresses)
+      for (const path of nodeRequests.pd) await this.#http('pd', nodes.pd[0]!.statusAddress, path)
+      for (const path of nodeRequests.node) await this.#http('node', nodes.stores[0]!.statusAddress, path)
+    } finally {
+      await nodes.kill()
+    }
+  }
+
   async #grpc(pd: Record<string, unknown>, store: Record<string, unknown>): Promise<void> {
     const ports = {
       'pd-client': this.#hasStandardPorts && this.#nodes!.pdAddresses[0], 'store-standard': store.standardGrpcAddress,
@@ -176,7 +200,7 @@ export class SurfaceProbe {
     const { isOk, isJson, text } = await request(address, this.#fill(path), 'GET')
     if (!isOk) return
     this.#add([`route ${role} GET ${path}`])
-    if (path === '/metrics') this.#add(metricLines(role, text))
+    if (path === '/metrics') this.#add(metricLines(role, text).filter(line => role !== 'node' || line.includes(' karst_node_')))
     // The keys of /config are the configuration keys.
     else if (path !== '/config' && isJson) this.#add(shapeOf(`http ${role} ${path} $`, JSON.parse(text)))
   }
